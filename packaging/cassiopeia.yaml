@@ -6,7 +6,7 @@ listen: 127.0.0.1:9000
 
 # How this node comes to its cluster at its first start. `cassio members` changes later who is in it.
 #   members: all nodes that found the cluster, this one included, the same list on each
-#   join:    instead of members, some nodes of a cluster that runs already, which this one joins
+#   join:    instead of members, some nodes of a cluster that runs already, which this one joins; or srv:NAME
 members:
   - 127.0.0.1:9000
 
@@ -20,6 +20,13 @@ secret-file: /etc/cassiopeia/secret
 
 # Records logins, refusals, and changes of users and members.
 # audit-log: /var/lib/cassiopeia/audit.jsonl
+
+# Cores that serve requests: 1, 2, 4, 8, 16 or auto. Above 1, each needs a port after that of `listen`: for 4, open
+# 9001 to 9004 before the restart. If the node has data, then run: cassio members --add HOST:PORT
+# cores: auto
+
+# For `cassio members --select`.
+# labels: { disk: ssd }
 
 # Memory for the whole node. By default it follows the machine, or MemoryMax of the service.
 # total-memory-bytes: 4GiB

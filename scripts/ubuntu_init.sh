@@ -7,6 +7,7 @@ readonly SETTINGS=/etc/cassiopeia/cassiopeia.yaml
 readonly SECRET=/etc/cassiopeia/secret
 readonly DATA=/var/lib/cassiopeia
 readonly PORT=9000
+readonly CORE_MIB=384
 readonly NODE_MAJOR=20
 readonly START_SECONDS_MAX=60
 
@@ -16,17 +17,20 @@ file=''
 listen=''
 members=''
 join=''
+cores=''
 secret_file=''
 dry_run=false
 develop=false
 # Whether the service runs with something else than what is installed now.
 changed=false
 replaces=false
+# Whether a node that has data gets other cores.
+switches=false
 
 usage() {
   cat <<'TEXT'
 Usage: scripts/ubuntu_init.sh [--members HOST:PORT,... | --join HOST:PORT,...] [--listen HOST:PORT]
-                              [--secret-file PATH] [--file PATH] [--dry-run]
+                              [--cores N] [--secret-file PATH] [--file PATH] [--dry-run]
        scripts/ubuntu_init.sh --develop [--dry-run]
 
 Sets up Ubuntu 22.04 or Debian 12, or a later one, to run a node of Cassiopeia:
@@ -36,9 +40,12 @@ Sets up Ubuntu 22.04 or Debian 12, or a later one, to run a node of Cassiopeia:
   3. starts the service, or says how to start the node where systemd does not run
 
   --members LIST      all nodes that found the cluster, the same list on each machine (default: this one alone)
-  --join LIST         instead of --members: some nodes of a cluster that runs already, which this one joins
+  --join LIST         instead of --members: some nodes of a cluster that runs already, which this one joins;
+                      srv:NAME finds them by DNS, and needs --listen
   --listen HOST:PORT  this node's address (default: the one of --members that is this machine's; with --join
                       the one that reaches those nodes, and port 9000; with neither 127.0.0.1:9000)
+  --cores N           cores that serve requests: 1, 2, 4, 8, 16 or auto (default: as before, at first 1);
+                      above 1, first open as many ports after the node's own in your firewall
   --secret-file PATH  the cluster's secret: a copy of /etc/cassiopeia/secret from one of its machines
   --file PATH         cassiopeia_VERSION_ARCHITECTURE.deb, or the executable cassio
   --develop           prepare this clone to build, test and change Cassiopeia instead
@@ -135,6 +142,9 @@ check_address() {
     fail "$1 takes HOST:PORT, such as 10.0.0.1:9000, not '$2'"
 }
 
+# srv:9000 is a host and a port.
+is_srv() { [[ $1 =~ ^srv:[A-Za-z0-9._-]+$ && ! $1 =~ :[0-9]+$ ]]; }
+
 host_of() {
   local host="${1%:*}"
   host="${host#[}"
@@ -157,6 +167,7 @@ own_member() {
 # The address by which this machine reaches a node; nothing when that is not clear.
 address_towards() {
   local host
+  if is_srv "$1"; then return; fi
   host="$(getent ahosts "$(host_of "$1")" | awk 'NR == 1 { print $1 }')" || return 0
   host="$(ip -o route get "$host" 2>/dev/null | sed -n 's/.* src \([^ ]*\).*/\1/p')" || return 0
   if [[ $host == *:* ]]; then host="[$host]"; fi
@@ -168,7 +179,11 @@ check_settings() {
   members="${members// /}"
   join="${join// /}"
   for member in ${members//,/ }; do check_address --members "$member"; done
-  for member in ${join//,/ }; do check_address --join "$member"; done
+  for member in ${join//,/ }; do is_srv "$member" || check_address --join "$member"; done
+  [[ -z $cores || $cores =~ ^(1|2|4|8|16|auto)$ ]] || fail "--cores takes 1, 2, 4, 8, 16 or auto, not '$cores'"
+  if [[ $cores =~ ^(2|4|8|16)$ ]] && (($(getconf _PHYS_PAGES) * $(getconf PAGESIZE) < cores * CORE_MIB * 2 ** 20)); then
+    fail "each core needs $CORE_MIB MiB of memory: give fewer --cores, or auto"
+  fi
   if [[ -n $listen ]]; then check_address --listen "$listen"; fi
   if [[ -n $join ]]; then
     check_join
@@ -216,21 +231,49 @@ write_settings() {
       say "would set listen to $listen and ${way[0]} to ${way[1]} in $SETTINGS"
     else
       with_setting listen "$listen" < "$SETTINGS" | with_setting "${way[@]}" > "$work/settings"
+      # Once a node is in a cluster, its settings do not change who else is.
+      if ! cmp -s "$work/settings" "$SETTINGS" && has_data; then
+        fail "this node has data of a cluster already, whose members are changed by: ${sudo}cassio members --help
+$SETTINGS and $DATA stay as they are"
+      fi
       put "$work/settings" "$SETTINGS" 644 root
     fi
   fi
   if [[ -n $secret_file ]]; then put "$secret_file" "$SECRET" 640 cassiopeia; fi
+  if [[ -n $cores ]]; then write_cores; fi
 }
+
+write_cores() {
+  local before port count="${cores/auto/16}"
+  port="${listen:-$(setting listen)}"
+  port="${port##*:}"
+  if ((count > 1)); then
+    say "a firewall must let nodes and clients reach the TCP ports ${port:=$PORT} to $((10#$port + count))"
+  fi
+  before="$(setting cores)"
+  if [[ $cores == "${before:-1}" ]]; then return; fi
+  if [[ ! -f $SETTINGS ]]; then
+    say "would set cores to $cores in $SETTINGS"
+    return
+  fi
+  # A node that refuses its settings would stay down after the restart.
+  run "${as_root[@]}" cassio node --config "$SETTINGS" --cores "$cores" --check-config
+  with_setting cores "$cores" < "$SETTINGS" > "$work/settings"
+  put "$work/settings" "$SETTINGS" 644 root
+  if has_data; then switches=true; fi
+}
+
+# Prints a setting that has one value; nothing if it is not set.
+setting() {
+  if [[ -f $SETTINGS ]]; then sed -n "s/^$1: *['\"]*\([^'\" #]*\).*/\1/p" "$SETTINGS"; fi
+}
+
+has_data() { [[ -n $("${as_root[@]}" find "$DATA" -mindepth 1 -print -quit) ]]; }
 
 # Makes a file the same as another one.
 #   put FROM TO MODE GROUP
 put() {
   if "${as_root[@]}" cmp -s "$1" "$2"; then return; fi
-  # Once a node is in a cluster, its settings do not change who else is.
-  if [[ $2 == "$SETTINGS" && -n $("${as_root[@]}" find "$DATA" -mindepth 1 -print -quit) ]]; then
-    fail "this node has data of a cluster already, whose members are changed by: ${sudo}cassio members --help
-$SETTINGS and $DATA stay as they are"
-  fi
   run "${as_root[@]}" install -m "$3" -o root -g "$4" "$1" "$2"
   changed=true
 }
@@ -252,7 +295,7 @@ start_service() {
 # is ready only once it has that member's data, and the command for that comes after this script.
 is_ready() {
   local address code rest
-  address="$(sed -n "s/^listen: *'*\([^' #]*\).*/\1/p" "$SETTINGS")"
+  address="$(setting listen)"
   exec 3<>"/dev/tcp/$(host_of "$address")/${address##*:}" || return 1
   printf 'GET /ready HTTP/1.0\r\n\r\n' >&3
   read -r _ code _ <&3
@@ -285,11 +328,11 @@ TEXT
 }
 
 explain_next() {
-  if [[ $members == *,* && -z $secret_file ]]; then
+  if [[ $members == *,* && -z $secret_file && $switches == false ]]; then
     cat <<TEXT
 
 The cluster forms when all members run. On each of the others, with a copy of this machine's $SECRET:
-  scripts/ubuntu_init.sh --members $members --secret-file COPY
+  scripts/ubuntu_init.sh --members $members${cores:+ --cores $cores} --secret-file COPY
 TEXT
   fi
   if [[ $replaces == true ]]; then
@@ -298,6 +341,15 @@ TEXT
 This node has the address of a member whose data is gone. It is ready once it has taken that place.
 This shows the command, or the progress:
   ${sudo}cassio members
+TEXT
+  elif [[ $switches == true ]]; then
+    local address
+    address="$(setting advertise)"
+    address="${address:-$(setting listen)}"
+    cat <<TEXT
+
+Once the node has restarted, its data is fitted to the cores by:
+  ${sudo}cassio members --add ${address:-HOST:PORT}
 TEXT
   elif [[ -n $join ]]; then
     cat <<TEXT
@@ -324,6 +376,7 @@ while (($# > 0)); do
     --listen) need_value "$@"; listen="$2"; shift ;;
     --members) need_value "$@"; members="$2"; shift ;;
     --join) need_value "$@"; join="$2"; shift ;;
+    --cores) need_value "$@"; cores="$2"; shift ;;
     --secret-file) need_value "$@"; secret_file="$2"; shift ;;
     --dry-run) dry_run=true ;;
     --develop) develop=true ;;
@@ -358,6 +411,6 @@ if [[ ! -d /run/systemd/system ]]; then
 else
   start_service
   # Others may not even be set up.
-  [[ $members == *,* || $dry_run == true ]] || wait_until_ready
+  [[ ($members == *,* && $switches == false) || $dry_run == true ]] || wait_until_ready
 fi
 explain_next

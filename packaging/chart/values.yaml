@@ -27,10 +27,15 @@ clusterDomain: cluster.local
 # and `helm template` cannot see the one that it made before, so they need this value.
 existingSecret: ""
 
+# The cores that each node uses: 1, 2, 4, 8 or 16. Change it at any time: the pods restart, and the
+# scaler moves the data. Above 1, each core needs a port from 9001 on, and 384Mi of `memory`.
+cores: 1
+
 # For each node. A node sizes all its budgets by `memory`. There is no limit for the processor,
 # since a throttled node misses heartbeats.
 memory: 2Gi
-cpu: "1"
+# Default: `cores`.
+cpu: ""
 storage: 100Gi
 # Default: the default class of the Kubernetes cluster.
 storageClass: ""

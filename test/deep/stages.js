@@ -127,7 +127,10 @@ const kubernetes = {
   weight: 2,
   unit: 'steps',
   count: linesLike(/^passed: /),
-  jobs: () => [{ name: 'chart', command: () => ({ args: ['test/deep/kubernetes/run.js'] }) }],
+  jobs: () => [
+    { name: 'chart', command: () => ({ args: ['test/deep/kubernetes/run.js'] }) },
+    { name: 'cores', command: () => ({ args: ['test/deep/kubernetes/run.js', 'cores'] }) },
+  ],
 }
 
 const laptops = {

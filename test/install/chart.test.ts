@@ -90,6 +90,17 @@ testWithHelm.each([
   expect(variablesOf(render(values)['StatefulSet db']).MALLOC_MMAP_THRESHOLD_).toBe(threshold)
 })
 
+testWithHelm.each([
+  [{}, undefined, '1', [9000]],
+  [{ cores: null, cpu: 0 }, undefined, '0', [9000]],
+  [{ cores: 4 }, '4', '4', [9000, 9001, 9002, 9003, 9004]],
+])('chart: %j: the pods get the cores, a request for them, and ports', (values, ...expected) => {
+  const nodes = render(values)['StatefulSet db']
+  const { resources, ports } = containerOf(nodes)
+  const numbers = ports.map((each: Resource) => each.containerPort)
+  expect([variablesOf(nodes).CASSIO_CORES, resources.requests.cpu, numbers]).toEqual(expected)
+})
+
 testWithHelm('chart: another number of replicas: only the scaler changes', () => {
   const [three, five] = [3, 5].map((replicas) =>
     render({ ...EVERYTHING, replicas, existingSecret: 'mine' }),
@@ -253,6 +264,9 @@ testWithHelm.each([
   [{ replicas: 2 }, 'set replicas to 3 or more'],
   [{ replicaCount: 5 }, 'replicaCount'],
   [{ memory: '2GB' }, 'memory'],
+  [{ cores: 3 }, 'cores'],
+  [{ cores: 8 }, '8 cores need 3136Mi of memory, not 2Gi'],
+  [{ settings: { cores: 2 } }, 'sets the option cores itself'],
   [{ name: '1.db' }, 'cannot name a Service'],
   [{ settings: { members: 'a:1' } }, 'sets the option members itself'],
   [{ settings: { listen: '127.0.0.1:9000' } }, 'set listen to [::]:9000'],
@@ -311,4 +325,10 @@ testWithHelm('chart: an upgrade: keeps the secret of the nodes, or is refused', 
   expect(await over(nodes, secret)).toContain(secret.data.secret)
   expect(await over(nodes)).toContain('the Secret db is gone')
   expect(await over(withOwn, secret)).toContain('from the Secret mine')
+})
+
+testWithHelm('chart: fewer cores and too little memory for the former lanes: refused', async () => {
+  const objects = render({ cores: 8, memory: '8Gi' })
+  const installed = [objects['StatefulSet db'], objects['Secret db']]
+  expect(await renderOver(Object.values(objects), installed)).toContain('lower cores first')
 })

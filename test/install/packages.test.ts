@@ -12,6 +12,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
+import { CassioClient } from '@cassiopeia/client'
 import { type Child, Cluster, ROOT } from '../integration/processes'
 import { Cleanup, freePorts, LOCAL_HOST, until } from '../integration/world'
 import { deepTest } from '../tiers'
@@ -75,7 +76,7 @@ async function bareMachine() {
   const root = await DebianRoot.make(cleanup)
   cpSync(join(ROOT, 'scripts', 'ubuntu_init.sh'), root.path('ubuntu_init.sh'))
   cpSync(await pack('deb', '0.1.0'), root.path('cassiopeia_0.1.0_test.deb'))
-  const listen = `${LOCAL_HOST}:${await freePorts(1)}`
+  const listen = `${LOCAL_HOST}:${await freePorts(5)}`
   const setUp = ['/ubuntu_init.sh', '--listen', listen, '--file', '/cassiopeia_0.1.0_test.deb']
   return { root, listen, setUp }
 }
@@ -128,6 +129,8 @@ testUnless(noRoot, deepTest)('deb: a bare machine joins a cluster that runs', as
   const toJoin = [...setUp, '--join', cluster.addresses[0]!]
   const refusals = [
     [[...toJoin, '--members', listen], 'give one of them'],
+    [[...setUp, '--cores', '3'], '--cores takes'],
+    [[...setUp, '--join', 'srv:db.invalid'], "needs the cluster's secret"],
     [toJoin, "needs the cluster's secret"],
     [[...setUp, '--join', listen, '--secret-file', '/copy'], 'not this one'],
     [[...toJoin, '--listen', '0.0.0.0:9000', '--secret-file', '/copy'], 'by which others reach'],
@@ -148,6 +151,41 @@ testUnless(noRoot, deepTest)('deb: a bare machine joins a cluster that runs', as
   expect(members.map(({ address }) => address).sort()).toEqual(
     [...cluster.addresses, listen].sort(),
   )
+  await node.stop()
+})
+
+testUnless(noRoot, deepTest)('deb: from 1 core to 4 and back: no write is lost', async () => {
+  const { root, listen, setUp } = await bareMachine()
+  const [, start] = /leave it running:\n +(.*)/.exec((await root.run(...setUp)).stdout)!
+  const node = new InstalledNode(root, start!)
+  await node.start()
+  const secret = readFileSync(root.path('etc/cassiopeia/secret'), 'utf8').trim()
+  const keys: string[] = []
+  for (const cores of [4, 1]) {
+    const toSwitch = [...setUp, '--cores', `${cores}`]
+    const { stdout } = await root.run(...toSwitch)
+    const port = Number(listen.split(':')[1])
+    expect(stdout.includes(`TCP ports ${port} to ${port + cores}`)).toBe(cores > 1)
+    expect((await root.run(...toSwitch)).stdout).not.toMatch(/^running:/m)
+    await node.stop()
+    await node.start()
+    const client = new CassioClient({ contactPoints: [listen], secret })
+    cleanup.add(() => client.disconnect())
+    await client.connect()
+    const has = (count: number) => async () => (await client.selectMembers()).length === count
+    await until('all lanes have joined', has(4))
+    const add = root.start(['sh', '-c', `${/cores by:\n +(.*)/.exec(stdout)![1]} --yes`])
+    while (add.exit === undefined) {
+      const key = `key-${keys.length}`
+      await client.set(key, key)
+      keys.push(key)
+    }
+    expect(await add.exited).toMatchObject({ code: 0 })
+    await until('the surplus lanes have left', has(cores))
+    expect(await client.selectMembers('role=normal')).toHaveLength(cores)
+    expect(await client.getMany(keys)).toEqual(keys)
+    await client.disconnect()
+  }
   await node.stop()
 })
 

@@ -20,3 +20,10 @@
   value: {{ include "cassiopeia.literal" $value }}
 {{- end }}
 {{- end }}
+
+{{/* A quantity such as 2Gi, in whole MiB. */}}
+{{- define "cassiopeia.mebibytes" -}}
+{{- $unit := regexFind "[A-Za-z]+" . }}
+{{- $units := dict "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 0x1p10 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 }}
+{{- divf (mulf (trimSuffix $unit .) (get $units $unit)) $units.Mi | floor | int }}
+{{- end }}

@@ -18,7 +18,16 @@
 {{- fail (printf "the cluster was founded with replicationFactor %d, and its nodes would not start with %d: to change it, restore a backup into a new release" $founded $factor) }}
 {{- end }}
 
-{{- range list "advertise" "members" "join" "rejoin" "found" "found-immediately" "data" "rf" "rack" "secret" "secret-file" "tls-names" "files" }}
+{{- /* After a change to fewer cores, the former lanes run until they have given their data away. */}}
+{{- $cores := .Values.cores | default 1 | int }}
+{{- $lanes := dig "metadata" "annotations" "cassiopeia/cores" 1 $installed | int | max $cores }}
+{{- $least := mul $lanes 384 | add 64 }}
+{{- if and (gt $lanes 1) (lt (include "cassiopeia.mebibytes" .Values.memory | int) $least) }}
+{{- $advice := gt $lanes $cores | ternary "lower cores first, and memory once the data has moved" "raise memory, or lower cores" }}
+{{- fail (printf "%d cores need %dMi of memory, not %s: %s" $lanes $least .Values.memory $advice) }}
+{{- end }}
+
+{{- range list "advertise" "members" "join" "rejoin" "found" "found-immediately" "data" "rf" "rack" "secret" "secret-file" "tls-names" "files" "cores" }}
 {{- if or (hasKey $.Values.settings .) (hasKey $.Values.env (print "CASSIO_" (upper . | replace "-" "_"))) }}
 {{- fail (printf "the chart sets the option %s itself: remove it from settings and env, and see values.yaml" .) }}
 {{- end }}

@@ -13,6 +13,11 @@
 {{- with .Values.datacenter }}
 {{- $_ := set $variables "CASSIO_DATACENTER" . }}
 {{- end }}
+{{- /* An upgrade with --reuse-values from an earlier chart has no such value. */}}
+{{- $cores := .Values.cores | default 1 | int }}
+{{- if gt $cores 1 }}
+{{- $_ := set $variables "CASSIO_CORES" $cores }}
+{{- end }}
 {{- with .Values.files.to }}
 {{- $_ := set $variables "CASSIO_FILES" . }}
 {{- end }}
@@ -20,9 +25,7 @@
 {{- $_ := set $variables "OTEL_EXPORTER_OTLP_ENDPOINT" . }}
 {{- end }}
 {{- /* Below 1 GiB there is no space for the freed buffers that glibc would keep. */}}
-{{- $unit := regexFind "[A-Za-z]+" .Values.memory }}
-{{- $units := dict "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 0x1p10 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 }}
-{{- if lt (mulf (trimSuffix $unit .Values.memory) (get $units $unit)) $units.Gi }}
+{{- if lt (include "cassiopeia.mebibytes" .Values.memory | int) 1024 }}
 {{- $_ := set $variables "MALLOC_MMAP_THRESHOLD_" "131072" }}
 {{- end }}
 {{- /* Otherwise the volume for /tmp would keep the cluster autoscaler from moving the pod. */}}
@@ -45,6 +48,7 @@ metadata:
   {{- include "cassiopeia.metadata" (list . "node" "") | nindent 2 }}
   annotations:
     cassiopeia/replication-factor: {{ int .Values.replicationFactor | quote }}
+    cassiopeia/cores: {{ quote $cores }}
 spec:
   # There is no `replicas`. The scaler sets it, after it has drained the pods that are to stop.
   serviceName: "{{ $name }}-nodes"
@@ -90,7 +94,13 @@ spec:
         - name: cassio
           {{- include "cassiopeia.container" . | nindent 10 }}
           args: [node]
-          ports: [{ name: cassio, containerPort: 9000 }]
+          ports:
+            - { name: cassio, containerPort: 9000 }
+            {{- if gt $cores 1 }}
+            {{- range until $cores }}
+            - { name: lane-{{ . }}, containerPort: {{ add 9001 . }} }
+            {{- end }}
+            {{- end }}
           env:
             - name: POD
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
@@ -116,7 +126,7 @@ spec:
           {{- end }}
           resources:
             requests:
-              cpu: {{ include "cassiopeia.text" .Values.cpu }}
+              cpu: {{ include "cassiopeia.text" (eq (toString .Values.cpu) "" | ternary $cores .Values.cpu) }}
               memory: {{ quote .Values.memory }}
             limits: { memory: {{ quote .Values.memory }} }
           # The port opens once the commit log has been replayed, which may take ten minutes.

@@ -69,6 +69,7 @@ spec:
             - { name: CASSIO_CONTACT, value: {{ prepend .Values.join (include "cassiopeia.founders" .) | join "," | quote }} }
             # The scaler of an earlier image ignores a variable, but would refuse a flag.
             - { name: CASSIO_SCALER_DOMAIN, value: {{ include "cassiopeia.nodesHost" . | quote }} }
+            - { name: CASSIO_SCALER_CORES, value: {{ .Values.cores | default 1 | int | quote }} }
             {{- include "cassiopeia.secretVariable" . | nindent 12 }}
           resources:
             requests: { cpu: 10m, memory: 128Mi }

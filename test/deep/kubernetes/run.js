@@ -1,6 +1,7 @@
 /**
  * Runs `scenario.ts` in namespaces of its own. No program can reach another machine from there, and
  * all of them end with this process. It needs `npm run build`, and takes some minutes.
+ * With the argument `cores`, the pods change their number of cores.
  */
 const { spawnSync } = require('node:child_process')
 const { existsSync, mkdtempSync, rmSync } = require('node:fs')
@@ -23,7 +24,15 @@ function main() {
   const scenario = `require(${JSON.stringify(join(__dirname, 'scenario.ts'))}).main()`
   // The programs get no kubeconfig, proxy or cloud credentials of the caller.
   const env = { PATH: process.env.PATH, HOME: directory }
-  const command = [...NAMESPACES, process.execPath, '-r', loader, '-e', scenario]
+  const command = [
+    ...NAMESPACES,
+    process.execPath,
+    '-r',
+    loader,
+    '-e',
+    scenario,
+    ...process.argv.slice(2),
+  ]
   const { status } = spawnSync('unshare', command, { cwd: directory, env, stdio: 'inherit' })
   if (status === 0) rmSync(directory, { recursive: true })
   else console.log(`FAILED: kubernetes. The logs of all programs are in ${directory}`)

@@ -19,22 +19,41 @@ class Scenario {
   private readonly kubelet = new Kubelet(this.plane)
   private readonly acknowledged: string[] = []
   private failures = 0
+  private cores = 1
   private root!: CassioClient
   private secret = ''
 
-  async run(): Promise<void> {
+  async run(part: string | undefined): Promise<void> {
     await this.step('the control plane starts', async () => {
       await this.plane.start()
       await this.kubelet.start()
     })
     await this.step('install', () => this.install())
     await this.step('a user logs in by the name of the Service', () => this.startWriter())
+    if (part === 'cores') return this.runCores()
     await this.step('3 to 5 pods', () => this.scale(5))
     await this.step('5 to 3 pods', () => this.scale(3))
     await this.step('a lost volume', () => this.loseVolume())
     await this.step('a rolling upgrade', () => this.upgradeImage())
     await this.step('mistakes are refused or undone', () => this.makeMistakes())
     await this.step('a backup is restored into a second release', () => this.restore())
+  }
+
+  private async runCores(): Promise<void> {
+    await this.step('1 to 4 cores', () => this.setCores(4))
+    assert.equal(this.failures, 0)
+    await this.step('3 to 4 pods', () => this.scale(4))
+    await this.step('4 to 3 pods', () => this.scale(3))
+    await this.step('a lost volume', () => this.loseVolume())
+    await assert.rejects(this.upgrade('cores=1,memory=1Gi'), /lower cores first/)
+    await this.step('4 cores to 1', () => this.setCores(1))
+    assert.deepEqual([this.failures, ...this.kubelet.crashes], [0])
+  }
+
+  private async setCores(cores: number): Promise<void> {
+    this.cores = cores
+    await this.upgrade(`cores=${cores},memory=2Gi`)
+    await this.settle(3)
   }
 
   private async step(title: string, work: () => Promise<void>): Promise<void> {
@@ -165,7 +184,7 @@ class Scenario {
       if (pods.length !== replicas || !pods.every(isReady)) return false
       const { members, move } = await this.root.status()
       const areWell = members.every(({ role, state }) => role === 'normal' && state === 'alive')
-      return members.length === replicas && areWell && move === null
+      return members.length === replicas * this.cores && areWell && move === null
     })
   }
 
@@ -205,6 +224,6 @@ async function expectKeys(client: CassioClient, keys: readonly string[]): Promis
 
 /** Ends the process, and with it all others in its namespace. */
 export async function main(): Promise<never> {
-  await new Scenario().run()
+  await new Scenario().run(process.argv[1])
   process.exit(0)
 }

@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises'
 import { nodePortsWithHttp } from '@cassiopeia/env'
-import { formatAddress } from '@cassiopeia/protocol'
+import { formatAddress, LANE_COUNTS } from '@cassiopeia/protocol'
 import { ExitCode } from '../process/exit-codes'
 import type { Io } from '../process/io'
 import { onStopSignal } from '../process/signals'
@@ -33,6 +33,10 @@ export async function runScaler(flags: ScalerFlags, io: Io): Promise<number> {
     throw configError(`--statefulset must be a name of a-z, 0-9 and hyphens, not ${given}`)
   }
   const site = siteOf(flags, replicas, io.environment)
+  const { CASSIO_SCALER_CORES: given } = io.environment
+  const cores = given
+    ? parseWholeNumber('CASSIO_SCALER_CORES', given, 1, LANE_COUNTS.at(-1)!)
+    : undefined
   const server = apiServerOf(io.environment)
   const settings = await findConnection(flags, io.environment)
   const newClient = () => openClient(settings).client
@@ -41,7 +45,7 @@ export async function runScaler(flags: ScalerFlags, io: Io): Promise<number> {
   // Read files directly: the `Disk` port would try to make the service account's files private.
   const setPorts = { http: ports.http!, clock: ports.clock, files: { readFile } }
   const set = new StatefulSet(flags.statefulset, server, setPorts)
-  const scaler = new Scaler({ replicas, site, set, newClient }, ports)
+  const scaler = new Scaler({ replicas, cores, site, set, newClient }, ports)
   const forget = onStopSignal(['SIGINT', 'SIGTERM'], () => scaler.close())
   try {
     await scaler.run()

@@ -1,4 +1,5 @@
-import type { MemberRole, MembersRequest, Scheme } from '@cassiopeia/protocol'
+import type { MembersRequest, Scheme } from '@cassiopeia/protocol'
+import { asMachines, type ObservedMachine, type ObservedMember } from './machines'
 
 /** Settings for a Kubernetes StatefulSet that is one of several datacenters of a cluster. */
 export interface Site {
@@ -18,6 +19,8 @@ export interface Observation extends Site {
   readonly name: string
   /** The number of nodes that the user wants. */
   readonly replicas: number
+  /** The `cores` that all pods should have, if that is known. */
+  readonly cores?: number | undefined
   /** The StatefulSet's current `spec.replicas`. */
   readonly pods: number
   /** Undefined if no contact point answers. The Helm chart uses the founders as contact points. */
@@ -32,15 +35,6 @@ export interface ObservedCluster {
   readonly scheme?: Scheme | undefined
   readonly members: readonly ObservedMember[]
   readonly isMoving: boolean
-}
-
-export interface ObservedMember {
-  readonly id: string
-  readonly address: string
-  readonly datacenter?: string
-  readonly role: MemberRole
-  readonly isAlive: boolean
-  readonly isVoter: boolean
 }
 
 /** `text` describes the step for the log and for Kubernetes' events. */
@@ -63,19 +57,20 @@ const LINK_ADVICE = 'If the link to another datacenter is cut, wait for it'
 
 /**
  * Decides the scaler's next step. N is the wanted number of nodes, so pods 0 to N-1 should hold the
- * data. A new node has the role 'joined', and holds no data until it is added. The first rule that
- * applies wins:
+ * data. A new node has the role 'joined', and holds no data until it is added. A pod's lanes count as
+ * one member, which has joined once all of them have. The first rule that applies wins:
  *
  * 1. There are fewer pods than N, or than the members need (`podsNeeded`): scale up.
  * 2. A new node answers at the address of a member with data, so that member's volume is lost:
- *    replace the member.
+ *    replace the member. The same goes for a single lane.
  * 3. A member without data has lost its pod or its volume: remove the member.
  * 4. Pods numbered below N hold no data, or are being drained: add them, all in one change. For a
  *    new datacenter, the same change sets the datacenter's replication factor.
  * 5. Pods numbered N or higher hold data: drain them, unless N is below the replication factor. If
  *    the datacenter is leaving, N is 0, and the same change sets its replication factor to 0.
  * 6. Pods numbered N or higher hold no data: scale down, but keep a majority of the Raft voters up.
- * 7. The members' datacenter is not the configured one: rename it, if that is still possible.
+ * 7. A pod has restarted with other `cores`: add it again, which fits its data to its lanes.
+ * 8. The members' datacenter is not the configured one: rename it, if that is still possible.
  *
  * No step depends on an earlier one, so the scaler may be killed, and N may change, at any moment.
  * No step accepts data loss, and volumes are never deleted. So at worst an outdated observation
@@ -85,9 +80,9 @@ const LINK_ADVICE = 'If the link to another datacenter is cut, wait for it'
  * draining in `preStop`, which cannot tell a restart from a removal.
  */
 export function nextStep(observation: Observation): Step {
-  const { name, pods, cluster, unchangedMs, datacenter, factor, leave } = observation
+  const { name, pods, cluster, unchangedMs, datacenter, factor, leave, cores } = observation
   const replicas = leave ? 0 : observation.replicas
-  const members = withPodNumbers(observation, cluster?.members ?? [])
+  const members = withPodNumbers(observation, asMachines(cluster?.members ?? []))
   const needed = Math.max(replicas, podsNeeded(members))
   if (pods < needed) return { kind: 'scale', pods: needed, text: `scaling up to ${count(needed)}` }
   const waitOrBlocked = unchangedMs < PATIENCE_MS ? 'wait' : 'blocked'
@@ -110,13 +105,13 @@ export function nextStep(observation: Observation): Step {
     const text = `most voters do not answer, so the members cannot change. ${advice}`
     return { kind: waitOrBlocked, text }
   }
-  const mending = replaceLost(own, name) ?? removeGone(own, pods)
+  const mending = replaceLost(own, name, waitOrBlocked) ?? removeGone(own, pods)
   if (mending !== undefined) return mending
 
   const current = own.filter(({ isSucceeded }) => !isSucceeded)
   const wanted = current.filter(({ pod }) => pod < replicas)
   const absent = Array.from({ length: replicas }, (_, pod) => ({ pod })).filter(({ pod }) =>
-    wanted.every((each) => each.pod !== pod || (each.role === 'joined' && !each.isAlive)),
+    wanted.every((each) => each.pod !== pod || isAwaited(each)),
   )
   const waiting: Step = {
     kind: waitOrBlocked,
@@ -125,7 +120,8 @@ export function nextStep(observation: Observation): Step {
   const isWaiting = absent.length > 0 && waitOrBlocked === 'wait'
   // A wanted pod that is being drained is added back without waiting, to cancel its drain.
   const added = wanted.filter(
-    ({ role, isAlive }) => role === 'draining' || (role === 'joined' && isAlive && !isWaiting),
+    (each) =>
+      !isAwaited(each) && (each.role === 'draining' || (each.role === 'joined' && !isWaiting)),
   )
   const isNew = factor !== undefined && current.every(({ role }) => role !== 'normal')
   if (factor !== undefined && (leave || isNew) && isShared(members, datacenter)) {
@@ -157,18 +153,39 @@ export function nextStep(observation: Observation): Step {
       `is drained: set replicas to ${replicationFactor} or more`
     return { kind: 'blocked', text }
   }
+  const switching = wanted.filter(
+    (each) => each.role === 'normal' && !each.lacksLanes && !each.followsCores,
+  )
+  if (switching.length > 0) {
+    return change(
+      { add: ids(switching) },
+      `fitting the data of ${podNames(name, switching)} to the cores`,
+    )
+  }
   if (absent.length > 0) return waiting
-  const silent = current.filter(({ isAlive }) => !isAlive)
+  const silent = current.filter(
+    ({ isAlive, lacksLanes, role }) => !isAlive || (lacksLanes && role === 'normal'),
+  )
   if (silent.length > 0)
     return { kind: waitOrBlocked, text: `waiting for ${podNames(name, silent)} to answer` }
   const renaming = rename(current, observation)
   if (renaming !== undefined) return renaming
   if (cluster.isMoving) return { kind: 'wait', text: 'waiting for data to move' }
+  const outdated = wanted.filter((each) => cores !== undefined && each.cores !== cores)
+  if (outdated.length > 0) {
+    const text = `waiting for ${podNames(name, outdated)} to restart with ${count(cores!, 'core')}`
+    return { kind: waitOrBlocked, text }
+  }
   if (pods > replicas) return { kind: waitOrBlocked, text: 'waiting for the voters to change' }
   // After 'done', Helm may uninstall the scaler, and nothing would remove the remaining members.
   if (leave && own.length > 0) return { kind: waitOrBlocked, text: 'waiting for the pods to stop' }
   const subject = cluster.scheme && datacenter ? datacenter : 'the cluster'
   return { kind: 'done', text: `${subject} has ${count(replicas, 'node')}, as wanted` }
+}
+
+/** Whether a member has no share, and cannot get one yet. */
+function isAwaited({ role, isAlive, lacksLanes }: Member): boolean {
+  return (role !== 'normal' && lacksLanes) || (role === 'joined' && !isAlive)
 }
 
 /** The sum of the replication factors of the datacenters that the StatefulSet's members are in. */
@@ -201,7 +218,7 @@ function rename(own: readonly Member[], observation: Observation): Step | undefi
 /** The pod number given to members outside the StatefulSet. The scaler never changes them. */
 const FOREIGN = -1
 
-interface Member extends ObservedMember {
+interface Member extends ObservedMachine {
   /** The ordinal of the member's pod: 2 for NAME-2. */
   readonly pod: number
   /** Whether a newer member answers at this address, so this member's volume is lost. */
@@ -210,7 +227,7 @@ interface Member extends ObservedMember {
 
 function withPodNumbers(
   { name, domain }: Observation,
-  members: readonly ObservedMember[],
+  members: readonly ObservedMachine[],
 ): Member[] {
   const answering = new Set(members.filter(({ isAlive }) => isAlive).map(({ address }) => address))
   return members.map((member) => {
@@ -239,27 +256,35 @@ function podsNeeded(members: readonly Member[]): number {
 /** Whether a majority of the voters would be alive if only the first `pods` pods ran. */
 function hasMajority(members: readonly Member[], pods: number): boolean {
   const voters = members.filter(({ isVoter }) => isVoter)
-  return 2 * voters.filter(({ isAlive, pod }) => isAlive && pod < pods).length > voters.length
+  return (
+    2 * voters.filter(({ isVoterAlive, pod }) => isVoterAlive && pod < pods).length > voters.length
+  )
 }
 
 /**
  * Replaces all members with lost volumes in one change. The cluster then sees the whole loss, and
  * refuses the change if acknowledged writes may have existed only on those volumes.
  */
-function replaceLost(members: readonly Member[], name: string): Step | undefined {
+function replaceLost(
+  members: readonly Member[],
+  name: string,
+  kind: 'wait' | 'blocked',
+): Step | undefined {
   const lost = members.filter(({ isSucceeded, role }) => isSucceeded && role !== 'joined')
-  if (lost.length === 0) return undefined
-  const replace: { old: string; by: string }[] = []
+  const damaged = members.filter(({ lostLanes }) => lostLanes.length > 0)
+  if (lost.length + damaged.length === 0) return undefined
+  const replace = damaged.flatMap(({ lostLanes }) => lostLanes)
   const remove: string[] = []
   for (const { id, address } of lost) {
     const heir = members.find((each) => each.address === address && each.isAlive)!
+    if (isAwaited(heir)) return { kind, text: `waiting for ${podNames(name, [heir])} to join` }
     const isFree = heir.role === 'joined' && replace.every(({ by }) => by !== heir.id)
     if (isFree) replace.push({ old: id, by: heir.id })
     else remove.push(id)
   }
   return change(
     { ...(replace.length > 0 && { replace }), ...(remove.length > 0 && { remove }) },
-    `replacing the lost data of ${podNames(name, lost)}`,
+    `replacing the lost data of ${podNames(name, [...lost, ...damaged])}`,
   )
 }
 

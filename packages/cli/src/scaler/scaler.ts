@@ -22,6 +22,7 @@ export type ScalerClient = Pick<CassioClient, 'connect' | 'disconnect' | 'status
 
 export interface ScalerOptions {
   readonly replicas: number
+  readonly cores?: number | undefined
   readonly site?: Site
   readonly set: StatefulSet
   readonly newClient: () => ScalerClient
@@ -37,6 +38,7 @@ interface Sighting {
 /**
  * Scales a Kubernetes StatefulSet, and the cluster that runs in it, to a given number of nodes.
  * - `next-step.ts` decides what to do next.
+ * - `machines.ts` takes the lanes of a pod as one member.
  * - `stateful-set.ts` sends the requests to Kubernetes.
  *
  * Each round reads the number of pods and the cluster's members, and takes one step. A failed step
@@ -80,7 +82,7 @@ export class Scaler {
   }
 
   private async round(): Promise<void> {
-    const { replicas, site, set } = this.options
+    const { replicas, cores, site, set } = this.options
     let scale: Scale | undefined
     try {
       scale = await set.readScale()
@@ -90,6 +92,7 @@ export class Scaler {
         ...site,
         name: set.name,
         replicas,
+        cores,
         pods: scale.pods,
         cluster: sighting?.cluster,
         unchangedMs: this.unchangedMs(scale, sighting),
@@ -117,11 +120,9 @@ export class Scaler {
       await client.connect()
       const status = await client.status()
       if (status.clusterId === '') throw new Error('the cluster has not formed yet')
-      const members = status.members.map(
-        ({ id, address, datacenter, role = 'normal', state, isVoter = false }) => {
-          return { id, address, datacenter, role, isVoter, isAlive: state === 'alive' }
-        },
-      )
+      const members = status.members.map(({ role = 'normal', state, isVoter = false, ...rest }) => {
+        return { ...rest, role, isVoter, isAlive: state === 'alive' }
+      })
       const { replicationFactor, scheme, move } = status
       const cluster = { replicationFactor, scheme, members, isMoving: Boolean(move) }
       return { client, status, cluster }

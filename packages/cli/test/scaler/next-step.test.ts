@@ -1,13 +1,8 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import { schemeOf } from '@cassiopeia/protocol'
 import { seeds } from '../../../../test/seed'
-import {
-  nextStep,
-  type Observation,
-  type ObservedMember,
-  PATIENCE_MS,
-  type Site,
-} from '../../src/scaler/next-step'
+import type { ObservedMember } from '../../src/scaler/machines'
+import { nextStep, type Observation, PATIENCE_MS, type Site } from '../../src/scaler/next-step'
 
 /**
  * A member is the number of its pod, and letters: j has joined, d is draining, x does not answer,
@@ -184,4 +179,51 @@ test('scaler: any observation: no pod with data stops, and no live member is giv
       false,
     ])
   }
+})
+
+/** A machine in the pod db-3. Its lanes are written as in `membersOf`, with the lane's number. */
+function lanesOf(cores: number, text: string, machine = 'a'): ObservedMember[] {
+  return membersOf(text).map(({ id, ...rest }) => {
+    const lane = Number.parseInt(id, 10)
+    const address = `db-3.db-nodes:${9001 + lane}`
+    return { ...rest, id: machine + id, address, machine, lane, cores, isVoter: id.includes('v') }
+  })
+}
+
+const LOST = lanesOf(2, '0x 1x', 'b')
+
+test.each([
+  ['a new pod lacks a lane', 4, lanesOf(4, '0j 1j 3j'), says('wait', 'db-3 to join')],
+  ['a new pod has all lanes', 4, lanesOf(2, '0j 1j'), change({ add: ['a0j'] })],
+  ['all have their share', 4, lanesOf(2, '0 1'), says('done', '4 nodes')],
+  ['one is down', 4, lanesOf(2, '0 1x'), says('wait', 'db-3 to answer')],
+  ['more cores, before all have joined', 4, lanesOf(4, '0 1j'), says('wait', 'db-3 to answer')],
+  ['more cores', 4, lanesOf(2, '0 1j'), change({ add: ['a0'] })],
+  ['fewer cores', 4, lanesOf(1, '0 1'), change({ add: ['a0'] })],
+  ['a surplus lane drains', 4, lanesOf(1, '0 1d'), says('done', '4 nodes')],
+  ['more cores while it drains', 4, lanesOf(2, '0 1d'), change({ add: ['a0'] })],
+  [
+    'one has lost its directory',
+    4,
+    lanesOf(2, '0 1x 1j'),
+    change({ replace: [replace('a1x', 'a1j')] }),
+  ],
+  ['fewer replicas', 3, lanesOf(2, '0jx 0 1'), change({ drain: ['a0'] })],
+  ['the last lane still drains', 3, lanesOf(2, '0j 1d'), says('wait', 'waiting')],
+  ['a new volume lacks a lane', 4, [...LOST, ...lanesOf(2, '0j')], says('wait', 'db-3 to join')],
+  [
+    'a new volume with other cores',
+    4,
+    [...LOST, ...membersOf('3j')],
+    change({ replace: [replace('b0x', '3j')] }),
+  ],
+])('scaler: lanes: %s', (_, replicas, lanes, step) => {
+  const { cluster, ...rest } = observe(replicas, 4, '0 1 2')
+  const members = [...cluster!.members, ...lanes]
+  expect(nextStep({ ...rest, cluster: { ...cluster!, members } })).toMatchObject(step)
+})
+
+test('scaler: the pods do not have the wanted cores: it is not done', () => {
+  const step = nextStep({ ...observe(3, 3, '0 1 2', LATE), cores: 4 })
+  expect(step).toMatchObject(says('blocked', 'db-2 to restart with 4 cores'))
 })
