@@ -15,7 +15,10 @@ const GROUPS: readonly (readonly [title: string, names: RegExp])[] = [
     'The node and its cluster',
     /^(listen|members|(re)?join|found|recover|dataD|advert|replicat|partit|weight|readOnly|feat)/,
   ],
-  ['Datacenters and racks', /^(datacenter|rack|replicas|home|remote|defaultLevel|addedLatency)/],
+  [
+    'Datacenters and racks',
+    /^(datacenter|rack|labels|replicas|home|remote|defaultLevel|addedLatency)/,
+  ],
   ['Cores', /^(cores|spread)$/],
   ['Memory', /^(totalMemory|nodesOnMachine|memoryBytes)/],
   ['Secrets, TLS and audit', /^(secret|tls|audit)/],

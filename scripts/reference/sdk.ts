@@ -110,7 +110,7 @@ const SECTIONS: readonly Section[] = [
     title: 'The cluster',
     file: 'cluster.md',
     task: 'Inspect and repair the cluster, and change its members.',
-    calls: 'status hotKeys explain where clusterMap repair members logLevel profile',
+    calls: 'status selectMembers hotKeys explain where clusterMap repair members logLevel profile',
     exports: 'ClusterMember',
     internals: {
       of: 'ClusterMap',

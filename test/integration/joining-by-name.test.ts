@@ -1,10 +1,22 @@
+import { createSocket } from 'node:dgram'
 import type { lookup } from 'node:dns'
+import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { nodePorts, TcpNetwork } from '@cassiopeia/env'
 import { type Node, type NodeOptions, startNode } from '@cassiopeia/server'
-import { freePorts } from './world'
+import {
+  parseQuery,
+  RecordType,
+  ResultCode,
+  srvData,
+  writeAnswer,
+} from '../../packages/agent/src/dns/message'
+import { Cleanup, freePorts, LOCAL_HOST } from './world'
+
+const cleanup = new Cleanup()
+afterEach(() => cleanup.run())
 
 // Linux has all of 127/8.
 const testOnLinux = process.platform === 'linux' ? test : test.skip
@@ -43,3 +55,42 @@ testOnLinux(
     }
   },
 )
+
+/** A network whose only DNS server is this test's. It answers with these ports, one at a time. */
+async function networkWithSrv(answers: (number | 'none')[]): Promise<TcpNetwork> {
+  const server = createSocket('udp4', (bytes, from) => {
+    const port = answers.shift()
+    if (port === undefined) return
+    const answer = { type: RecordType.srv, data: srvData(1, Number(port), 'a.invalid') }
+    const reply =
+      port === 'none' ? { code: ResultCode.ok } : { code: ResultCode.ok, records: [{ answer }] }
+    server.send(writeAnswer(parseQuery(bytes)!, reply, 'udp'), from.port, from.address)
+  })
+  await once(server.bind(0, LOCAL_HOST), 'listening')
+  cleanup.add(() => void server.close())
+  const local = (_host: string, _options: object, done: () => void) =>
+    process.nextTick(done, null, [{ address: LOCAL_HOST, family: 4 }])
+  return new TcpNetwork(undefined, local as unknown as typeof lookup, [
+    `${LOCAL_HOST}:${server.address().port}`,
+  ])
+}
+
+test('join: SRV records that are missing, then stale, then right: the node joins', async () => {
+  const port = await freePorts(3)
+  const start = async (at: number, options: Partial<NodeOptions>) => {
+    const own = { listen: `${LOCAL_HOST}:${at}`, dataDirectory: await cleanup.directory() }
+    const node = await startNode({ ...own, partitionBits: 10, sync: 'none', ...options })
+    cleanup.add(() => node.close())
+    return (await node.formed).clusterId
+  }
+  const clusterId = await start(port, { found: true, foundImmediately: true })
+  const ports = { ...nodePorts(), network: await networkWithSrv(['none', port + 2, port]) }
+  expect(await start(port + 1, { join: ['srv:_cassio._tcp.db.invalid'], ports })).toBe(clusterId)
+})
+
+test('join: the DNS server is silent: the lookup can be cancelled', async () => {
+  const stop = new AbortController()
+  const asking = (await networkWithSrv([])).resolveSrv('db.invalid', stop.signal)
+  stop.abort()
+  await expect(asking).rejects.toMatchObject({ code: 'ECANCELLED' })
+})

@@ -4,8 +4,11 @@ import {
   DEFAULT_KEYSPACE,
   type HotKeysReport,
   type LogLevelAnswer,
+  type MemberSelector,
+  type MemberStatus,
   type MembersAnswer,
   type NodeStatus,
+  parseSelector,
 } from '@cassiopeia/protocol'
 import { ClientAccess } from './admin/access'
 import type { LogLevelOptions, ProfileOptions } from './admin/diagnostics'
@@ -196,6 +199,20 @@ export class CassioClient extends KeyValueClient {
   async status(address?: string, options?: CallOptions): Promise<NodeStatus> {
     const target = address === undefined ? undefined : this.core.session.nodeAt(address)
     return this.core.caller.call('status', null, ANY_NODE, options, { target })
+  }
+
+  /**
+   * The members that match a selector, as any one node sees them. Members that are down keep their
+   * labels. Needs the grant `metrics`.
+   * @param selector Default: all members.
+   * @throws CassioError CASSIO_INVALID for a malformed selector; CASSIO_CONNECTION.
+   * @example
+   * const fast = await client.selectMembers({ disk: 'ssd', datacenter: 'east' })
+   * const down = await client.selectMembers('state!=alive')
+   */
+  async selectMembers(selector?: MemberSelector, options?: CallOptions): Promise<MemberStatus[]> {
+    const isSelected = parseSelector(selector)
+    return (await this.status(undefined, options)).members.filter(isSelected)
   }
 
   /**

@@ -356,7 +356,14 @@ export {
 } from './cells/stamp'
 export type { CallToken, KeyHash, Offset, Partition } from './cells/units'
 export { VOTE_BYTES, votesAgree, writeVote } from './cells/vote'
-export { formatAddress, type HostPort, isLoopbackHost, parseAddress } from './cluster/address'
+export {
+  formatAddress,
+  type HostPort,
+  isLoopbackHost,
+  normaliseSeed,
+  parseAddress,
+  srvNameOf,
+} from './cluster/address'
 export {
   CASSANDRA_DATACENTER,
   CASSANDRA_PORT,
@@ -423,6 +430,7 @@ export {
 } from './cluster/feature-level'
 export type { FreedName } from './cluster/freed-name'
 export * from './cluster/keyspace'
+export * from './cluster/labels'
 export type { ReplicaGroup } from './cluster/level-groups'
 export * from './cluster/machines'
 export type {

@@ -15,6 +15,7 @@ export {
 } from '@cassiopeia/collections'
 export { CassioError, ERROR_CODES, type ErrorCode } from '@cassiopeia/protocol'
 export {
+  type JoinFunction,
   type LaneOptions,
   NODE_OPTION_TABLE,
   NODE_OPTIONS,

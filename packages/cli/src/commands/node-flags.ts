@@ -1,7 +1,12 @@
 import {
   CassioError,
   formatAddress,
+  formatLabels,
+  isObject,
   LANE_COUNTS,
+  type Labels,
+  labelsViolation,
+  normaliseSeed,
   type OptionRow,
   parseAddress,
 } from '@cassiopeia/protocol'
@@ -28,6 +33,7 @@ export interface NodeFlag {
 /** The flag names of options whose flag is shorter than the option's name. */
 const SHORT_NAMES: Readonly<Record<string, string>> = Object.freeze({
   dataDirectory: 'data',
+  labels: 'label',
   replicationFactor: 'rf',
 })
 
@@ -95,7 +101,7 @@ const WAYS = Object.freeze(['members', 'join', 'found'] as const)
 
 export function nodeFlags(table: NodeOptionTable): NodeFlag[] {
   return Object.entries(table).flatMap(([option, row]) => {
-    const isCode = row.type === 'function' || row.type === 'object'
+    const isCode = row.type === 'function' || (row.type === 'object' && option !== 'labels')
     if (isCode || OPTIONS_WITHOUT_FLAG.includes(option)) return []
     const name = SHORT_NAMES[option] ?? kebabCase(option)
     return [{ name, value: placeholder(option, row), option, summary: summaryOf(row, option), row }]
@@ -193,6 +199,7 @@ function labelOf(flag: string): string {
 
 /** Parses an option's value. @throws RangeError saying what was expected. */
 export function parseFlag({ option, row }: NodeFlag, text: string): unknown {
+  if (option === 'labels') return parseLabels(text)
   if (row.type === 'texts') return splitList(text).map((each) => parseItem(option, each))
   if (row.type === 'flag' && row.number !== undefined && /^[1-9]/.test(text))
     return wholeNumber(text)
@@ -204,7 +211,20 @@ export function parseFlag({ option, row }: NodeFlag, text: string): unknown {
   return parseItem(option, text)
 }
 
+function parseLabels(text: string): Labels {
+  const pairs = splitList(text).map((pair) => {
+    if (pair.includes('=')) return pair.split(/=(.*)/s, 2)
+    throw new RangeError(`expected NAME=VALUE, not ${JSON.stringify(pair)}`)
+  })
+  const labels = Object.fromEntries(pairs)
+  const isRepeated = Object.keys(labels).length < pairs.length
+  const violation = isRepeated ? 'a name is given twice' : labelsViolation(labels)
+  if (violation !== undefined) throw new RangeError(violation)
+  return labels
+}
+
 function parseItem(option: string, text: string): string {
+  if (option === 'join') return normaliseSeed(text)
   return ADDRESSES.includes(option) ? formatAddress(parseAddress(text)) : text
 }
 
@@ -247,6 +267,7 @@ function summaryOf(row: OptionRow, option: string): string {
 
 function placeholder(option: string, row: OptionRow): string {
   if (option === 'files') return 'ADDRESS'
+  if (option === 'labels') return 'NAME=VALUE,...'
   if (option === 'filesKeep') return 'DURATION'
   if (ADDRESSES.includes(option) && row.type === 'texts') return 'HOST:PORT,...'
   if (ADDRESSES.includes(option)) return 'HOST:PORT'
@@ -266,6 +287,7 @@ function isSize(option: string): boolean {
 /** Formats an option's value as its flag accepts it; `-` if there is none. */
 export function showValue(name: string, value: unknown): string {
   if (value === null || value === undefined) return '-'
+  if (isObject(value)) return formatLabels(value as Labels)
   if (typeof value !== 'number') return Array.isArray(value) ? value.join(',') : String(value)
   return isSize(attributeName(name)) ? exactBytes(value) : String(value)
 }

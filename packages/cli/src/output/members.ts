@@ -1,9 +1,10 @@
-import type {
-  MemberStatus,
-  MembersPlan,
-  MoveProgress,
-  NodeStatus,
-  PlannedMember,
+import {
+  formatLabels,
+  type MemberStatus,
+  type MembersPlan,
+  type MoveProgress,
+  type NodeStatus,
+  type PlannedMember,
 } from '@cassiopeia/protocol'
 import { renderBar } from './bar'
 import { adviseOnLanes, machinesIn, renderDegraded, renderLanes, withLanes } from './machines'
@@ -23,6 +24,7 @@ const STEPS = Object.freeze({
 export function renderMemberList(status: NodeStatus, style: Style): string {
   const { members, machines, partitionBits } = status
   const isSpread = members.some(({ datacenter }) => datacenter !== members[0]!.datacenter)
+  const hasLabels = members.some(({ labels }) => labels !== undefined)
   const columns: Column[] = [
     ...(isSpread ? [{ title: 'PLACE' }] : []),
     { title: 'ADDRESS' },
@@ -34,6 +36,7 @@ export function renderMemberList(status: NodeStatus, style: Style): string {
     { title: 'SHARE', align: 'right' },
     { title: 'DATA', align: 'right' },
     { title: 'FREE', align: 'right', spare: 1 },
+    ...(hasLabels ? [{ title: 'LABELS' }] : []),
   ]
   const rows = machinesIn(status)
     .sort(byPlace)
@@ -52,6 +55,7 @@ export function renderMemberList(status: NodeStatus, style: Style): string {
       member.load?.freeBytes === undefined || member.lane !== undefined
         ? '-'
         : formatBytes(member.load.freeBytes),
+      ...(hasLabels ? [formatLabels(member.labels) || '-'] : []),
     ])
   return renderTable(columns, rows, style)
 }

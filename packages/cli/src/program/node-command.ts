@@ -82,7 +82,7 @@ could not start or continue because of a passing problem: start it again.
 /** The flags that `--help` shows. The others are for tuning or for rare faults. */
 const USUAL_FLAGS: readonly string[] = Object.freeze([
   ...['listen', 'advertise', 'data', 'members', 'join', 'found', 'rf', 'partition-bits'],
-  ...['cassandra', 'datacenter', 'rack', 'replicas', 'home', 'default-level'],
+  ...['cassandra', 'datacenter', 'rack', 'label', 'replicas', 'home', 'default-level'],
   ...['secret-file', 'tls', 'tls-cert', 'tls-key', 'tls-ca', 'tls-names'],
   ...['log-level', 'log-format', 'log-file', 'audit-log'],
   ...['cores', 'sync', 'total-memory-bytes', 'nodes-on-machine', 'value-bytes-max', 'files'],
@@ -105,6 +105,7 @@ const REPEATABLE: readonly string[] = Object.freeze([
   'audit-prefixes',
   'tls-names',
   'shortcuts-off',
+  'label',
 ])
 
 /** Flags of the command itself that are not settings. */

@@ -1,4 +1,4 @@
-import { CASSANDRA_PORT, formatAddress, parseAddress } from '@cassiopeia/protocol'
+import { CASSANDRA_PORT, formatAddress, parseAddress, srvNameOf } from '@cassiopeia/protocol'
 import { NODE_OPTION_TABLE } from '@cassiopeia/server'
 import { isOn, splitList } from '../commands/node-flags'
 import { configError } from '../commands/secret'
@@ -23,12 +23,13 @@ export async function nodeInFile(path: string, environment: Texts): Promise<Near
     tlsCa,
   } = texts
   const own = listen === undefined ? [advertise ?? []].flat() : fromHere(listen)
-  const others = [...splitList(members), ...splitList(join)]
+  const others = [...splitList(members), ...splitList(join).filter((seed) => !srvNameOf(seed))]
   const addresses = [...own, ...others]
   // Without `tlsCert`, `tlsCa` is only the CA of client certificates, not of the node's own.
   const files = tlsCert === undefined ? {} : { certificateFile: tlsCert, caFile: tlsCa }
   if (addresses.length > 0)
     return { addresses: [...new Set(addresses)], secretFile, secretFileAlso, ...files }
+  if (join !== '') throw configError(`${path} names no address: set listen, or give --contact`)
   throw configError(`${path} names no node: listen, members and join are all missing`)
 }
 

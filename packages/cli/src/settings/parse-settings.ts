@@ -9,6 +9,7 @@ import {
   type Pair,
   Parser,
   parseDocument,
+  Scalar,
   type YAMLError,
 } from 'yaml'
 import { attributeName, type NodeFlag, parseFlag } from '../commands/node-flags'
@@ -224,7 +225,9 @@ class SettingsReader {
     value: Node | null,
     line: number,
   ): string | undefined {
-    const isList = isSeq(value) && flag.row.type === 'texts'
+    const isLabels = flag.option === 'labels'
+    if (isLabels && isMap(value)) return this.parseLabels(flag, name, value.items, line)
+    const isList = isSeq(value) && (flag.row.type === 'texts' || isLabels)
     const items = isList ? (value.items as (Node | null)[]) : [value]
     const texts = items.flatMap((item) => {
       const itemLine = item?.range == null ? line : this.lineAt(item.range[0])
@@ -233,6 +236,20 @@ class SettingsReader {
     })
     if (items.length === 0) this.add(line, `${name} is an empty list`)
     return items.length === 0 || texts.length < items.length ? undefined : texts.join(',')
+  }
+
+  private parseLabels(
+    flag: NodeFlag,
+    name: string,
+    pairs: readonly Pair[],
+    line: number,
+  ): string | undefined {
+    if (pairs.length === 0) return ''
+    // A list or a comma would become further labels. An empty text is refused instead.
+    const textOf = (node: unknown) =>
+      isScalar(node) && !String(node.value).includes(',') ? (node.value ?? '') : ''
+    const text = pairs.map(({ key, value }) => `${textOf(key)}=${textOf(value)}`).join(',')
+    return this.parseItem(flag, name, new Scalar(text), line)
   }
 
   private parseItem(

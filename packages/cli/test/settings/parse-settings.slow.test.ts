@@ -15,6 +15,17 @@ function read(text: string) {
 }
 
 describe('settings file', () => {
+  test.each(['{ a: 007, b: no }', '[a=007, b=no]', 'a=007,b=no'])('labels: %s', (text) => {
+    expect(read(`labels: ${text}`)).toEqual({ settings: { label: 'a=007,b=no' }, mistakes: [] })
+  })
+
+  test.each(['{ a }', '{ a: [b] }', "{ a: 'b,c=d' }", '{ a: 1, a: 2 }', 'a', 'rack=1'])(
+    'labels: %s: is a mistake',
+    (text) => {
+      expect(read(`labels: ${text}`).mistakes).toEqual([expect.stringMatching(/^1: labels: /)])
+    },
+  )
+
   test('flags as keys: values are what flags take, lists are for members', () => {
     const text = [
       '# A node.',

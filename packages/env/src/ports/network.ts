@@ -31,6 +31,11 @@ export interface Network {
    * @throws Error with a code such as 'ENOTFOUND'.
    */
   resolve?(host: string): Promise<string[]>
+  /**
+   * Returns the targets of a name's SRV records, in any order. Absent if this network has no DNS.
+   * @throws Error with a code such as 'ENOTFOUND'; 'ECANCELLED' when `signal` fires.
+   */
+  resolveSrv?(name: string, signal: AbortSignal): Promise<Address[]>
 }
 
 /** A host and a port. */

@@ -3,6 +3,7 @@ import type { KeyBounds } from '../cells/key-span'
 import type { FilesLoad, FilesStatus } from '../cluster/cluster-files'
 import type { ConsistencyLevel } from '../cluster/consistency-level'
 import type { LevelBlocker } from '../cluster/feature-level'
+import type { Labels } from '../cluster/labels'
 import type { MemberRole, MoveProgress } from '../cluster/members'
 import type { Scheme } from '../cluster/scheme'
 import { type CassioError, errorFromWire, errorToWire, type WireError } from '../common/errors'
@@ -193,6 +194,8 @@ export interface MemberStatus {
   readonly rack: string
   /** The name of its datacenter. */
   readonly datacenter: string
+  /** The labels with which it was last started. Absent if there are none. */
+  readonly labels?: Labels
   /** The version of the program; undefined until the member was reached once. */
   readonly version?: string
   /** The commit from which it was built; absent if the node does not report one. */

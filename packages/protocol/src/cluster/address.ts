@@ -35,3 +35,15 @@ export function isLoopbackHost(host: string): boolean {
   const { hostname } = new URL(`http://${text}`)
   return /^(localhost|127(\.\d+){3}|\[::1\]|\[::ffff:7f[\da-f]{2}:[\da-f]+\])$/.test(hostname)
 }
+
+/** Returns the NAME of `srv:NAME`; undefined for other texts. `srv:9000` is a host and a port. */
+export function srvNameOf(seed: string): string | undefined {
+  return /^srv:(?!\d+$)(?=.{1,254}$)((?:[\w-]{1,63}(?:\.|$))+)$/.exec(seed.trim())?.[1]
+}
+
+/** Normalises an item of a node's option `join`: HOST:PORT or srv:NAME. @throws RangeError */
+export function normaliseSeed(seed: string): string {
+  if (srvNameOf(seed) !== undefined) return seed.trim()
+  if (!/^\s*srv:(?!\d+\s*$)/.test(seed)) return formatAddress(parseAddress(seed))
+  throw new RangeError('srv: takes a DNS name without a port, as in srv:_cassio._tcp.example.com')
+}

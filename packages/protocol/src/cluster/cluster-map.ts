@@ -7,6 +7,7 @@ import { type CqlSchemaField, parseCqlSchemaField } from './cql-schema-field'
 import { isFeatureLevel } from './feature-level'
 import { type FreedName, isFreedName } from './freed-name'
 import { isKeyspaceList, type Keyspace, partitionCountOf } from './keyspace'
+import { type Labels, labelsViolation } from './labels'
 import { hasValidLane } from './machines'
 import { MOVE_STAGES, packRows, type ReplicaRow, SCHEME_CODE_MIN, SchemeList } from './replica-rows'
 import { homeFactor, isScheme, type Scheme } from './scheme'
@@ -23,6 +24,8 @@ export interface ClusterMember {
   readonly datacenter: string
   /** The member's share of the data relative to the others, a whole number of at least 1. */
   readonly weight: number
+  /** The labels with which it was last started. Absent if there are none. */
+  readonly labels?: Labels
   /** Always 'normal'. `phase` says whether the member joins or leaves. */
   readonly state: 'normal'
   /**
@@ -534,6 +537,9 @@ function checkMember(member: ClusterMember): void {
   }
   parseAddress(member.address)
   if (!isIntegerIn(member.weight, 1, 64)) throw invalidField("a member's weight")
+  if (member.labels !== undefined && labelsViolation(member.labels) !== undefined) {
+    throw invalidField("a member's label")
+  }
   if (member.state !== 'normal') throw invalidField("a member's state")
   const { phase } = member
   if (phase !== undefined && phase !== 'joined' && phase !== 'draining') {

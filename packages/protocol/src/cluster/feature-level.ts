@@ -104,6 +104,8 @@ export const FeatureLevel = Object.freeze({
   indexes: 8,
   /** The map may hold roles, their kinds of grants, grants for all keyspaces, and long names. */
   roles: 8,
+  /** Members may have `labels`. */
+  labels: 8,
   /** A machine may run several members, which have the fields `machine`, `lane` and `cores`. */
   lanes: 8,
 })

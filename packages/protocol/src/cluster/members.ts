@@ -1,4 +1,5 @@
 import type { MemberPhase } from './cluster-map'
+import type { Labels } from './labels'
 
 /**
  * A change of the cluster's members that an operator asks for. Nodes are named by address or id. An
@@ -182,6 +183,7 @@ export interface JoinParams {
   readonly address: string
   readonly rack: string
   readonly datacenter: string
+  readonly labels?: Labels
   readonly weight: number
   /** These three are as in `ClusterMember`. */
   readonly machine?: string | undefined

@@ -367,8 +367,9 @@ export class DirectoryCheck {
         machine,
         lane,
         cores,
+        labels,
       } = map.members.find(({ id }) => id === identity.nodeId) ?? {}
-      const params = joinParamsOf({ ...settings, lane: undefined }, identity.nodeId)
+      const params = joinParamsOf({ ...settings, lane: undefined, labels }, identity.nodeId)
       const asLane = lane !== undefined && { lane, cores, ...(machine && { machine }) }
       return await joining.join({ ...params, address, ...asLane })
     } finally {

@@ -192,7 +192,10 @@ export class LaneCluster {
     const own = this.machines[machine]!
     const { address, cores, hasSupervisor, options } = own
     const index = this.indexOf(machine, lane)
-    const seeds = [laneAddress(address, 0), ...(options.join ?? options.members ?? [])]
+    const seeds = [
+      laneAddress(address, 0),
+      ...((options.join as string[]) ?? options.members ?? []),
+    ]
     cluster.kill(index)
     const ports = withWallClockOf(cluster.machine(own.nodes[0]!), cluster.machine(index).restart())
     inside.contactPoints[index] = hasSupervisor ? laneAddress(address, lane) : address

@@ -1,4 +1,4 @@
-import { invalid, type MembersRequest } from '@cassiopeia/protocol'
+import { invalid, type MembersRequest, parseSelector, withSelected } from '@cassiopeia/protocol'
 import { askStatus } from '../../members/ask-status'
 import { askVoters } from '../../members/ask-voters'
 import { beginChange, withAdviceIfUnknown } from '../../members/begin-change'
@@ -25,6 +25,12 @@ export const members: Verb = {
   summary: 'list the members, or add and remove nodes of a running cluster',
   operands: [],
   options: [
+    {
+      name: 'select',
+      value: 'NAME=VALUE',
+      many: true,
+      summary: 'list only those with this label, rack, datacenter, state or role',
+    },
     { ...NODES, name: 'add', summary: 'move a share of the data to nodes that have joined' },
     { ...NODES, name: 'drain', summary: 'move all data away from nodes, and stop them' },
     { ...NODES, name: 'remove', summary: 'remove dead nodes that will not return' },
@@ -57,6 +63,7 @@ export const members: Verb = {
   ],
   examples: [
     'members',
+    'members --select disk=ssd,rack=r1,state=alive',
     'members --add 10.0.0.4:9000 --drain 10.0.0.1:9000',
     'members --replace 10.0.0.2:9000=10.0.0.5:9000',
     'members --remove 10.0.0.3:9000 --rf 2 --plan',
@@ -81,6 +88,9 @@ export const members: Verb = {
     if (requested === undefined && input.flag('plan')) {
       throw invalid('--plan shows what a change would move; give one, such as --add HOST:PORT')
     }
+    if (input.values('select').length > 0 && (requested !== undefined || input.flag('cancel'))) {
+      throw invalid('--select only lists members, and cannot be combined with a change')
+    }
     if (requested !== undefined) return change(call, requested)
     return input.flag('cancel') ? cancel(call) : list(call)
   },
@@ -88,31 +98,35 @@ export const members: Verb = {
 
 async function list(call: VerbCall): Promise<VerbOutcome> {
   const { input, style, print, note } = call
+  const conditions = input.values('select')
+  const isSelected = parseSelector(conditions.length > 0 ? conditions.join(',') : undefined)
   const client = await call.connect()
   const status = await askStatus(client, call.request)
+  const selected = withSelected(status, isSelected)
+  const { members, machines } = selected
   const move = status.move ?? null
   // Of all problems, show only a lost quorum, because changing the members can fix it.
   const problems = (status.problems ?? []).filter(({ kind }) => kind === 'no-quorum')
   const parts = [
     renderProblems(problems, style),
-    renderMemberList(status, style),
+    members.length > 0 ? renderMemberList(selected, style) : 'no member matches',
     move === null ? '' : renderMove(move),
   ].filter((part) => part !== '')
-  const { epoch, replicationFactor, scheme, machines } = status
+  const { epoch, replicationFactor, scheme } = status
   await print(
     parts.join('\n\n'),
     toJson({
       epoch,
       replicationFactor,
       ...(scheme && { scheme }),
-      members: status.members,
+      members,
       ...(machines && { machines }),
       move,
     }),
   )
   if (move === null) for (const advice of adviseOnMembers(status)) note(advice)
   if (move !== null && input.flag('wait')) await showMoveUntilDone(call, client, epoch)
-  return 'found'
+  return members.length > 0 ? 'found' : 'missing'
 }
 
 async function change(call: VerbCall, given: MembersRequest): Promise<VerbOutcome> {

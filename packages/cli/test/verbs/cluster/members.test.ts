@@ -92,6 +92,18 @@ async function run(line: string, { client, answers, stop, onProgress }: Run = {}
 }
 
 describe('verbs: members', () => {
+  test('--select: lists the matching members with their labels, and changes nothing', async () => {
+    const client = new FakeClient()
+    const labels = { disk: 'ssd' }
+    const members = [member(0), member(1, { labels }), member(2, { labels, state: 'unknown' })]
+    client.seen = nodeStatus({ members })
+    const { text } = await run('members --select disk=ssd --select state=alive', { client })
+    expect(text.trim()).toMatch(/^ADDRESS.*LABELS\n127.0.0.1:9001 .* disk=ssd$/)
+    expect((await run('members --select gpu', { client })).outcome).toBe('missing')
+    const { outcome } = await run('members --select disk=ssd --drain west --yes', { client })
+    expect(outcome.message).toContain('only lists')
+  })
+
   test('without options: lists the members, their data and any running move', async () => {
     const client = new FakeClient()
     const joined = { role: 'joined', partitions: 0, load: load({ freeBytes: GIB }) } as const

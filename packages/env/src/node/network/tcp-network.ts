@@ -25,6 +25,8 @@ const keepAliveDelayMs = 10_000
  * Node.js's default of 250 ms is too short: on a slow link, every attempt but the last would fail.
  */
 const attemptTimeoutMs = 2_000
+/** How long to wait for one DNS server before the next is asked. */
+const nameServerTimeoutMs = 2_000
 
 export const socketOptions = {
   allowHalfOpen: true,
@@ -39,6 +41,8 @@ export class TcpNetwork implements Network {
   constructor(
     private readonly logger: Logger = silentLogger,
     private readonly lookup: Lookup = systemLookup,
+    /** The DNS servers for SRV records. Default: those of the system. */
+    private readonly nameServers?: readonly string[],
   ) {}
 
   get connectionsMax(): number | undefined {
@@ -63,6 +67,17 @@ export class TcpNetwork implements Network {
 
   resolve(host: string): Promise<string[]> {
     return addressesOf(host, this.lookup)
+  }
+
+  async resolveSrv(name: string, signal: AbortSignal): Promise<Address[]> {
+    const { Resolver } = require('node:dns/promises') as typeof import('node:dns/promises')
+    // A new resolver has no cache, and can be cancelled alone.
+    const resolver = new Resolver({ timeout: nameServerTimeoutMs })
+    if (this.nameServers !== undefined) resolver.setServers(this.nameServers)
+    signal.addEventListener('abort', () => resolver.cancel(), { once: true })
+    const records = await resolver.resolveSrv(name)
+    // The target "." means that there is no such service (RFC 2782).
+    return records.flatMap(({ name: host, port }) => (/^\.?$/.test(host) ? [] : { host, port }))
   }
 
   dial(address: Address, handlers: ConnectionHandlers, tls?: DialTls, turn = 0): Connection {

@@ -12,8 +12,11 @@ import {
   formatAddress,
   hasValidLane,
   isLoopbackHost,
+  type Labels,
+  labelsViolation,
   laneAddress,
   machineAddress,
+  normaliseSeed,
   type OptionTable,
   parseAddress,
   parseOptionTable,
@@ -32,6 +35,17 @@ import { type TraceOptions, traceViolations } from './trace-options'
 
 export const DEFAULT_DATACENTER = 'dc1'
 export const DEFAULT_RACK = 'rack1'
+/** Stands for the user's function in `NodeSettings.join`, and in messages. */
+export const JOIN_FUNCTION = 'the function in join'
+
+/**
+ * Returns addresses of the cluster's nodes, HOST:PORT. The node calls it again until it reaches one,
+ * and whenever it has lost all peers. An error or an invalid result is logged. `signal` fires if a
+ * call takes 10 s, or its result is no longer needed.
+ */
+export type JoinFunction = (call: {
+  readonly signal: AbortSignal
+}) => readonly string[] | PromiseLike<readonly string[]>
 
 /** Makes a node one of several members on its machine. */
 export interface LaneOptions {
@@ -56,10 +70,12 @@ export interface NodeOptions {
    */
   readonly members?: readonly string[] | undefined
   /**
-   * Nodes of the cluster to join, HOST:PORT. A host name may stand for several nodes. This node
-   * founds a cluster instead only if it is in `members` and has seen no cluster for 10 s.
+   * Nodes of the cluster to join, HOST:PORT, or a function that returns them. A host name may stand
+   * for several nodes, and `srv:NAME` stands for those in NAME's SRV records. This node founds a
+   * cluster instead only if it is in `members` and has seen no cluster for 10 s; with SRV records
+   * or a function, for 20 s.
    */
-  readonly join?: readonly string[] | undefined
+  readonly join?: readonly string[] | JoinFunction | undefined
   /**
    * After this node was drained or removed, its next start deletes its data and joins as a new
    * node. Data that may be the only copy is kept, and the start fails. Needs `join`. Default false.
@@ -120,6 +136,11 @@ export interface NodeOptions {
    * 'rack1'.
    */
   readonly rack?: string | undefined
+  /**
+   * Names with values by which members can be selected, such as `{ disk: 'ssd' }`. They replace those
+   * of the last start. At most 512 bytes as NAME=VALUE,…; default none.
+   */
+  readonly labels?: Labels | undefined
   /** Name of the datacenter. Default 'dc1'. */
   readonly datacenter?: string | undefined
   /** This node's share of the data, relative to the other nodes. 1 to 64; default 1. */
@@ -382,7 +403,11 @@ export const NODE_OPTION_TABLE: OptionTable<CurrentOptions> = Object.freeze({
     optional: true,
     doc: "The founding members' addresses, the same for all.",
   },
-  join: { type: 'texts', optional: true, doc: 'Nodes of the cluster that this node joins.' },
+  join: {
+    type: 'texts',
+    optional: true,
+    doc: 'Nodes of the cluster that this node joins; srv:NAME finds them by SRV records.',
+  },
   found: { type: 'flag', default: false, doc: 'Found a cluster with this node alone.' },
   cassandra: {
     type: 'flag',
@@ -445,6 +470,11 @@ export const NODE_OPTION_TABLE: OptionTable<CurrentOptions> = Object.freeze({
     doc: 'Nodes in a rack can fail together; replicas use different racks if possible.',
   },
   datacenter: { type: 'text', default: DEFAULT_DATACENTER, doc: 'Name of the datacenter.' },
+  labels: {
+    type: 'object',
+    optional: true,
+    doc: 'Labels by which members can be selected, such as disk=ssd. At most 512 bytes in all.',
+  },
   weight: integer(1, 1, 64, "This node's share of the data, relative to the other nodes."),
   secret: { type: 'text', optional: true, doc: 'The secret that nodes and clients share.' },
   secretsAlso: {
@@ -841,6 +871,7 @@ export type NodeSettings = {
     | 'tlsKey'
     | 'tlsCa'
     | 'tlsNames'
+    | 'labels'
     | 'files'
     | 'filesKeep'
     | 'auditLog'
@@ -849,8 +880,10 @@ export type NodeSettings = {
     | 'lane'
     | 'ports'
     ? NodeOptions[Name]
-    : Exclude<NodeOptions[Name], undefined>
+    : Exclude<NodeOptions[Name], JoinFunction | undefined>
 } & {
+  /** The option `join`, if it is a function. The list `join` then has a placeholder. */
+  readonly joinFunction?: JoinFunction
   /** The setting that `files` and `filesKeep` ask for. The cluster map has the one in effect. */
   readonly filesSetting: FilesSetting | undefined
   readonly memory: MemoryPlan
@@ -875,7 +908,7 @@ export function parseNodeOptions(given: NodeOptions): NodeSettings {
   const options = given.cassandra === true ? withCassandraDefaults(given) : given
   const parsed = parseOptionTable<CurrentOptions, NodeSettings>(
     NODE_OPTION_TABLE,
-    options,
+    typeof options.join === 'function' ? { ...options, join: [JOIN_FUNCTION] } : options,
     'node',
     (settings) => check(settings, options),
   )
@@ -890,7 +923,10 @@ export function parseNodeOptions(given: NodeOptions): NodeSettings {
     listen: addressOfLane(listen, parsed),
     advertise: addressOfLane(own, parsed),
     members: members.sort(),
-    join: join.map(normalise),
+    ...(typeof options.join === 'function'
+      ? { joinFunction: options.join }
+      : { join: join.map(normaliseSeed) }),
+    labels: Object.keys(parsed.labels ?? {}).length > 0 ? { ...parsed.labels } : undefined,
     secretsAlso: parsed.secretsAlso ?? [],
     auditPrefixes: parsed.auditPrefixes ?? [],
     shortcutsOff: parsed.shortcutsOff ?? [],
@@ -988,10 +1024,10 @@ export const DEFAULT_PORT = 9000
 /** Finds mistakes that concern several options. `parsed` may also contain invalid values. */
 function check(parsed: NodeSettings, options: NodeOptions): string[] {
   const violations: string[] = []
-  const address = (name: string, text: unknown): string | undefined => {
+  const address = (name: string, text: unknown, parse = normalise): string | undefined => {
     if (typeof text !== 'string' || text === '') return undefined
     try {
-      return normalise(text)
+      return parse(text)
     } catch (error) {
       violations.push(`${name}: ${(error as Error).message}`)
       return undefined
@@ -1004,7 +1040,9 @@ function check(parsed: NodeSettings, options: NodeOptions): string[] {
   const listOf = (value: unknown): readonly unknown[] => (Array.isArray(value) ? value : [])
   const list = listOf(parsed.members)
   const members = list.map((member) => address('members', member))
-  for (const seed of listOf(parsed.join)) address('join', seed)
+  for (const seed of listOf(options.join)) address('join', seed, normaliseSeed)
+  const ofLabels = typeof parsed.labels === 'object' && labelsViolation(parsed.labels)
+  if (ofLabels) violations.push(`labels: ${ofLabels}`)
   const ways = [parsed.members ?? parsed.join, parsed.found || undefined]
   if (ways.filter((way) => way !== undefined).length !== 1) {
     violations.push(

@@ -5,8 +5,11 @@ import {
   type ClusterMember,
   FeatureLevel,
   featureLevelOf,
+  formatLabels,
   hasValidLane,
   type JoinParams,
+  type Labels,
+  labelsViolation,
   type MapChange,
   machineAddress,
   machineOf,
@@ -22,7 +25,7 @@ import { refuse } from './plan/plan-input'
 
 /**
  * Returns the map change that admits a joining node. A new node becomes a member without data, and
- * a known member gets its new address, lane and cores. Returns undefined if the map has them.
+ * a known member gets its new address, lane, cores and labels. Returns undefined if none is new.
  *
  * @param isLive Whether the member with this id answers at the address of the joining node.
  * @throws CassioError if the node cannot join; the message says why.
@@ -46,7 +49,7 @@ export function joinedMap(
     throw refuse(`${address} is a lane, which needs feature level ${FeatureLevel.lanes}`)
   }
   const known = map.members.find((each) => each.id === id)
-  if (known !== undefined && isUpToDate(known, who)) return undefined
+  if (known !== undefined && isUpToDate(map, known, who)) return undefined
   const twin = map.members.find((each) => each.id !== id && each.address === address)
   if (twin !== undefined && isLive(twin.id)) {
     // The joining node retries after this error. A node that lost its disk may be back under a new
@@ -72,6 +75,7 @@ export function joinedMap(
     lane = 0,
     cores,
     awaitsLanes,
+    labels: _,
     ...kept
   }: ClusterMember = known ?? {
     id,
@@ -86,10 +90,12 @@ export function joinedMap(
   if (known !== undefined && lane !== (who.lane ?? 0)) {
     throw refuse(`node ${id} is lane ${lane} of its machine, and cannot become another one`)
   }
+  const labels = labelsIn(map, who)
   const member: ClusterMember = {
     ...kept,
     address,
     ...laneFields(who),
+    ...(labels && { labels }),
     ...(awaitsLanes && cores === who.cores && { awaitsLanes }),
   }
   const others = map.members.filter((each) => each.id !== id)
@@ -97,9 +103,19 @@ export function joinedMap(
 }
 
 /** Whether a member's entry has all that a restart may change. */
-export function isUpToDate(known: ClusterMember, who: JoinParams): boolean {
+export function isUpToDate(map: ClusterMap, known: ClusterMember, who: JoinParams): boolean {
   const { lane, cores } = laneFields(who)
-  return known.address === who.address && known.lane === lane && known.cores === cores
+  return (
+    known.address === who.address &&
+    known.lane === lane &&
+    known.cores === cores &&
+    formatLabels(known.labels) === formatLabels(labelsIn(map, who))
+  )
+}
+
+/** Below their feature level, labels wait. The node announces them again when the level rises. */
+function labelsIn(map: ClusterMap, { labels }: JoinParams): Labels | undefined {
+  return featureLevelOf(map) >= FeatureLevel.labels ? labels : undefined
 }
 
 function laneFields({ lane, cores = 1 }: JoinParams): Pick<ClusterMember, 'lane' | 'cores'> {
@@ -141,7 +157,7 @@ function machineFields(map: ClusterMap, who: JoinParams): Partial<ClusterMember>
 }
 
 export function joinParamsOf(settings: NodeSettings, id: string): JoinParams {
-  const { advertise: address, rack, datacenter, weight, featureLevelMax, lane } = settings
+  const { advertise: address, rack, datacenter, weight, featureLevelMax, lane, labels } = settings
   return {
     id,
     address,
@@ -150,6 +166,7 @@ export function joinParamsOf(settings: NodeSettings, id: string): JoinParams {
     weight,
     mapFormat: MAP_FORMAT,
     featureLevelMax,
+    ...(labels && { labels }),
     ...(lane && { lane: lane.index, cores: lane.cores }),
     ...(lane?.machine && { machine: lane.machine }),
   }
@@ -170,6 +187,8 @@ function parseJoin(who: Partial<JoinParams> | null): JoinParams {
   } catch (error) {
     throw new CassioError('CASSIO_INVALID', (error as Error).message)
   }
+  const violation = who!.labels === undefined ? undefined : labelsViolation(who!.labels)
+  if (violation !== undefined) throw new CassioError('CASSIO_INVALID', `labels: ${violation}`)
   if (!hasValidLane(who as JoinParams)) {
     throw new CassioError('CASSIO_INVALID', `${address} has sent a wrong machine, lane or cores`)
   }

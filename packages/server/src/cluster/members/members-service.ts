@@ -704,10 +704,10 @@ export class MembersService {
     return areKnown ? undefined : { epoch: map.epoch, voters }
   }
 
-  /** Updates this node's address, lane and cores in the cluster map after they have changed. */
+  /** Updates this node's address, lane, cores and labels in the cluster map after a change. */
   private announceAddress(view: ClusterView): void {
     const own = this.own
-    if (isUpToDate(view.memberAt(view.ownIndex)!, own) || this.isAnnouncing) return
+    if (isUpToDate(view.map, view.memberAt(view.ownIndex)!, own) || this.isAnnouncing) return
     this.isAnnouncing = true
     const { logger } = this.parts
     const { id: from } = own

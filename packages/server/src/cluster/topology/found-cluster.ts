@@ -36,8 +36,17 @@ export function foundCluster(
   }))
   const featureLevel = Math.min(...founders.map(featureLevelOf))
   const members = founders.map(
-    ({ id, rack, datacenter, weight, address, cores }): ClusterMember => {
-      const member = { id, rack, datacenter, weight, address, state: 'normal' } as const
+    ({ id, rack, datacenter, weight, address, cores, labels }): ClusterMember => {
+      const labelled = featureLevel >= FeatureLevel.labels && labels && { labels }
+      const member = {
+        id,
+        rack,
+        datacenter,
+        weight,
+        address,
+        state: 'normal',
+        ...labelled,
+      } as const
       if (cores === undefined) return member
       if (featureLevel < FeatureLevel.lanes) throw lanesLevelError()
       return { ...member, address: laneAddress(address, 0), lane: 0, cores, awaitsLanes: true }

@@ -1,4 +1,11 @@
-import { featureLevelOf, isFeatureLevel, LANE_COUNTS, sha256Hex } from '@cassiopeia/protocol'
+import {
+  featureLevelOf,
+  isFeatureLevel,
+  LANE_COUNTS,
+  type Labels,
+  labelsViolation,
+  sha256Hex,
+} from '@cassiopeia/protocol'
 
 /** A founding member, as it describes itself. */
 export interface Founder {
@@ -10,6 +17,7 @@ export interface Founder {
   readonly featureLevel?: number
   /** Set if it is lane 0 of its machine: the number of lanes. */
   readonly cores?: number | undefined
+  readonly labels?: Labels | undefined
 }
 
 /** One founding member's view: each founder's description (`encodeFounder`), by address. */
@@ -17,15 +25,15 @@ export type FoundingView = Readonly<Record<string, string>>
 
 /** Releases before 0.3.0 ignore a description with a `featureLevel`, so they never found. */
 export function encodeFounder(founder: Founder): string {
-  const { id, rack, datacenter, weight, featureLevel, cores } = founder
-  const later = cores ? [featureLevel, cores] : featureLevel ? [featureLevel] : []
-  return JSON.stringify([id, rack, datacenter, weight, ...later])
+  const { id, rack, datacenter, weight, featureLevel, cores, labels } = founder
+  const later = cores || labels ? [featureLevel, cores] : featureLevel ? [featureLevel] : []
+  return JSON.stringify([id, rack, datacenter, weight, ...later, ...(labels ? [labels] : [])])
 }
 
 /** @throws Error when the text does not describe a founding member. */
 export function decodeFounder(text: string): Founder {
-  const fields = JSON.parse(text) as [string, string, string, number, unknown, number]
-  const [id, rack, datacenter, weight, featureLevel, cores] = fields
+  const fields = JSON.parse(text) as [string, string, string, number, unknown, number, Labels]
+  const [id, rack, datacenter, weight, featureLevel, cores, labels] = fields
   const named = [id, rack, datacenter].every((each) => typeof each === 'string' && each !== '')
   if (!named || !Number.isInteger(weight) || weight < 1) throw new Error('not a founder')
   return {
@@ -35,6 +43,7 @@ export function decodeFounder(text: string): Founder {
     weight,
     ...(isFeatureLevel(featureLevel) && { featureLevel }),
     ...(LANE_COUNTS.includes(cores) && { cores }),
+    ...(labelsViolation(labels) === undefined && { labels }),
   }
 }
 

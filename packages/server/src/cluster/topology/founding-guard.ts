@@ -1,6 +1,7 @@
 import type { Timer, Timers } from '@cassiopeia/env'
 import { isLoopbackHost, parseAddress } from '@cassiopeia/protocol'
 import type { NodeSettings } from '../../base/common/options'
+import { LOOKUP_MS, needsLookup } from './seeds'
 
 /**
  * How long a node waits before it founds a cluster, if a member of an existing cluster has dialled
@@ -106,7 +107,9 @@ function firstWaitMs(settings: GuardSettings): number {
   const { advertise, backoffMaxMs, gossipIntervalMs, join } = settings
   if (settings.foundImmediately) return 0
   const callMs = backoffMaxMs + CALL_MS
-  if (join.length > 0) return Math.max(LONG_WAIT_MS, callMs)
+  // One lookup that hangs must not use up the wait.
+  if (join.length > 0)
+    return Math.max(LONG_WAIT_MS, callMs) + (join.some(needsLookup) ? LOOKUP_MS : 0)
   if (!isLoopbackHost(parseAddress(advertise).host)) return callMs
   return Math.min(callMs, Math.max(CALL_MS, LOOPBACK_BEATS * gossipIntervalMs))
 }

@@ -146,7 +146,8 @@ export class Founding {
       return
     }
     const cores = lane?.cores
-    this.core.describe({ id: this.nodeId, rack, datacenter, weight, featureLevel, cores })
+    const labels = featureLevel >= FeatureLevel.labels ? this.settings.labels : undefined
+    this.core.describe({ id: this.nodeId, rack, datacenter, weight, featureLevel, cores, labels })
   }
 
   /** Sends the message to all if it has changed. @returns whether it has. */

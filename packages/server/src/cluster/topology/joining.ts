@@ -27,6 +27,7 @@ import { PeerLink, type PeerLinkOwner } from '../../base/transport/peer-link'
 import { TimeSlices } from '../../base/transport/time-slices'
 import { TurnClock } from '../../base/transport/turn-clock'
 import { CHANGING_FORMAT } from './map-format'
+import { Seeds } from './seeds'
 
 const CALL_TIMEOUT_MS = 15_000
 /** The pause between two rounds of calls. */
@@ -40,7 +41,11 @@ const CALLERS_MAX = 8
  * a member. It keeps trying until one of the addresses answers.
  */
 export class Joining implements PeerLinkOwner {
-  private readonly links: PeerLink[] = []
+  /** The links to the fixed seeds, and to members that have dialled this node. */
+  private readonly lasting: PeerLink[] = []
+  /** The links to the addresses that `seeds` has looked up. */
+  private readonly found = new Map<string, PeerLink>()
+  private readonly seeds: Seeds
   private readonly linkTo: (seed: string) => PeerLink
   private readonly calls: PeerCalls
   private readonly lines: RepeatedLines
@@ -76,15 +81,35 @@ export class Joining implements PeerLinkOwner {
     const hello = () => ({ protocol: PROTOCOL_VERSION, role: 'client' }) as const
     const options = { ...settings, limits: settings, isAnyNode: true }
     this.linkTo = (seed) => new PeerLink(parseAddress(seed), hello, this, options, transport)
-    for (const seed of settings.join) this.addSeed(seed)
+    this.seeds = new Seeds(settings, ports, (addresses) => this.onFound(addresses))
+    for (const seed of this.seeds.fixed) this.addSeed(seed)
+    this.seeds.refresh()
+  }
+
+  private get links(): PeerLink[] {
+    return [...this.lasting, ...this.found.values()]
+  }
+
+  private onFound(addresses: readonly string[]): void {
+    for (const [address, link] of this.found) {
+      if (link.open || addresses.includes(address)) continue
+      this.found.delete(address)
+      link.close()
+    }
+    for (const address of addresses) {
+      if (this.links.some(({ name }) => name === address)) continue
+      const link = this.linkTo(address)
+      this.found.set(address, link)
+      link.start()
+    }
   }
 
   /** Asks this address too. */
   addSeed(seed: string): void {
-    const isFull = this.links.length >= this.settings.join.length + CALLERS_MAX
-    if (this.closed || isFull || this.links.some(({ name }) => name === seed)) return
+    const isFull = this.lasting.length >= this.settings.join.length + CALLERS_MAX
+    if (this.closed || isFull || this.lasting.some(({ name }) => name === seed)) return
     const link = this.linkTo(seed)
-    this.links.push(link)
+    this.lasting.push(link)
     link.start()
   }
 
@@ -117,6 +142,7 @@ export class Joining implements PeerLinkOwner {
     this.closed = true
     this.rest.wake()
     this.calls.close()
+    this.seeds.close()
     this.lines.close()
     for (const link of this.links) link.close()
   }
@@ -175,6 +201,7 @@ export class Joining implements PeerLinkOwner {
       if (reason !== loggedReason)
         logger[level]('waiting for the cluster to join', { seeds, reason })
       loggedReason = reason
+      this.seeds.refresh()
       await this.rest.sleep(PAUSE_MS)
       if (this.closed) throw new CassioError('CASSIO_CLOSED', 'the node was stopped')
     }

@@ -33,6 +33,7 @@ import { MapExchange, type MapExchangeOwner } from './map-exchange'
 import { checkReadsAccess, MAP_FORMAT } from './map-format'
 import { MapStore, type MapStoreOwner } from './map-store'
 import { clusterMapPath, type NodeIdentity } from './node-identity'
+import { Seeds } from './seeds'
 
 /** After this many heartbeats without any peer, the node dials its configured addresses too. */
 const BEATS_TO_SEEDS = 25
@@ -79,6 +80,9 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
   /** The calls of `reach` that wait for a newer map. */
   private readonly waiting = new Set<(map: ClusterMap) => void>()
   readonly changes: MapExchange
+  private readonly seeds: Seeds
+  /** The links to addresses that only a lookup of `seeds` has named. */
+  private readonly foundLinks = new Set<PeerLink>()
   private lonelyBeats = 0
   private isDialling = false
   private closed = false
@@ -103,6 +107,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
       `${members.join(',')} with ${replicas} replicas and ` +
       `${settings.partitionBits} partition bits`
     this.founding = new Founding(settings, identity.nodeId, this, ports)
+    this.seeds = new Seeds(settings, ports, (addresses) => this.onSeedsFound(addresses))
     this.mapStore = new MapStore(clusterMapPath(settings.dataDirectory), ports.disk, this)
     this.changes = new MapExchange(identity.nodeId, settings, this, ports)
     for (const member of members) this.addLink(member)
@@ -225,6 +230,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     this.closed = true
     this.founding.close()
     this.mapStore.close()
+    this.seeds.close()
     this.changes.authority.close()
     for (const peer of this.peers) peer.close()
   }
@@ -416,14 +422,28 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     const others = settings.lane === undefined ? peers : peers.filter(isFar)
     const isLonely = others.length > 0 && !others.some((peer) => peer.open)
     this.lonelyBeats = isLonely ? this.lonelyBeats + 1 : 0
+    if (isLonely && this.lonelyBeats % BEATS_TO_SEEDS === 0) this.seeds.refresh()
     if (this.lonelyBeats !== BEATS_TO_SEEDS) return
-    for (const address of [...settings.members, ...settings.join]) this.dial(address)
+    for (const address of [...settings.members, ...this.seeds.fixed]) this.dial(address)
   }
 
   private dial(address: string): void {
     if (this.byAddress.has(address)) return
     this.addLink(address)
     this.peerAt(address)?.start()
+  }
+
+  private onSeedsFound(addresses: readonly string[]): void {
+    if (this.lonelyBeats === 0) return
+    for (const peer of this.foundLinks) {
+      if (!peer.open && !addresses.includes(peer.name)) this.dropLink(peer)
+    }
+    for (const address of addresses) {
+      if (this.byAddress.has(address)) continue
+      this.dial(address)
+      const peer = this.peerAt(address)
+      if (peer !== undefined) this.foundLinks.add(peer)
+    }
   }
 
   /**
@@ -508,10 +528,12 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     for (const [address, peer] of this.byAddress) {
       if (!addresses.has(address) && !this.isMoved(peer)) this.dropLink(peer, address)
     }
+    this.foundLinks.clear()
   }
 
   private dropLink(peer: PeerLink, address = peer.name): void {
     this.byAddress.delete(address)
+    this.foundLinks.delete(peer)
     this.passed.delete(peer)
     this.complaints.delete(peer)
     this.changes.forget(peer)

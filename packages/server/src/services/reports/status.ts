@@ -136,6 +136,7 @@ function memberStatuses(sources: StatusSources): MemberStatus[] {
       datacenter: member.datacenter,
       ...versionOf(isSelf ? VERSION : peer?.version),
       ...commitOf(isSelf ? COMMIT : peer?.commit),
+      ...(member.labels && { labels: member.labels }),
       ...(featureLevelMax === undefined ? {} : { featureLevelMax }),
       state: isAlive ? 'alive' : gossiped === undefined ? 'unknown' : 'suspected',
       phi: Math.round(gossip.phi(member.id, nowMs) * 100) / 100,

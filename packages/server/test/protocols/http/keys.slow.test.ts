@@ -337,6 +337,9 @@ describe('http: keys', () => {
         votes: expect.any(Array),
       })
       expect((await read('/v1/members')).members).toHaveLength(3)
+      expect((await read('/v1/members?select=rack=rack1,!gpu')).members).toHaveLength(3)
+      expect((await read('/v1/members?select=state!=alive')).members).toEqual([])
+      expect(await read('/v1/members?select=state=up')).toMatchObject({ status: 400 })
       expect(await read('/v1/status')).toMatchObject({ address: cluster.contactPoints[0] })
     })
   })

@@ -10,8 +10,10 @@ import {
   machineAddress,
   machinesOf,
   type NodeStatus,
+  parseSelector,
   type RepairParams,
   type RepairProgress,
+  withSelected,
 } from '@cassiopeia/protocol'
 import { usedBlocks } from '../../../cluster/topology/keyspace-blocks'
 import type { Exchange } from '../exchange/exchange'
@@ -56,11 +58,16 @@ export function clusterRoutes(services: HttpServices): readonly Route[] {
       method: 'GET',
       path: '/v1/members',
       summary: 'Returns the members of the cluster, and the progress of a rebalance',
-      parameters: {},
+      parameters: {
+        select: {
+          type: 'text',
+          doc: 'Only members with these labels, rack, datacenter, state or role, as in `disk=ssd,state!=alive`.',
+        },
+      },
       answers: { 200: { doc: 'The members.', content: { [JSON_TYPE]: MEMBERS } } },
-      async run(exchange) {
+      async run(exchange, { select }) {
         const { clusterId, epoch, replicationFactor, scheme, members, machines, move } =
-          await status(exchange)
+          withSelected(await status(exchange), parseSelector(select))
         const replicas = { replicationFactor, ...(scheme && { scheme }) }
         exchange.sendJson(200, {
           clusterId,
@@ -217,6 +224,7 @@ const MEMBER = {
     datacenter: TEXT,
     version: TEXT,
     commit: TEXT,
+    labels: { type: 'object', additionalProperties: TEXT },
     state: { enum: ['alive', 'suspected', 'unknown'] },
     partitions: COUNT,
     load: { type: ['object', 'null'] },
