@@ -262,7 +262,7 @@ interface DrainParts {
 async function drain(parts: DrainParts): Promise<void> {
   const { timers, time, clients, redis, http, cql, coordinator, serial, transactions } = parts
   parts.gossipService.leave()
-  cql.gateway?.events.announceStop()
+  cql.gateway?.announceStop()
   await parts.acceptor.stopListening()
   announceStop(parts)
   http.endStreams()

@@ -8,6 +8,7 @@ import {
 } from '@cassiopeia/cql'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import type { NodeContext } from '../../services/keys/node-context'
+import { type HostKind, hostAt, hostsOf } from './system/driver-hosts'
 import type { MemberAddress, MemberAddresses } from './system/member-addresses'
 import { hasSameRing } from './system/token-ring'
 
@@ -32,17 +33,20 @@ export class ClusterEvents {
   private readonly subscriptions = new Map<EventReceiver, Subscription>()
   /** The state after the last event. It is followed only while there are subscriptions. */
   private told: { schema: Schema; view: ClusterView; members: Map<string, MemberState> } | undefined
+  /** By seat: which members were live at the last event. */
+  private wereLive: readonly boolean[] = []
   private isLookingUp = false
 
   constructor(
     private readonly node: NodeContext,
     private readonly schema: () => Schema,
     private readonly addresses: MemberAddresses,
+    private readonly kind: HostKind,
   ) {}
 
   subscribe(receiver: EventReceiver, version: CqlVersion, added: readonly CqlEventType[]): void {
     const { view } = this.node
-    this.told ??= { schema: this.schema(), view, members: this.membersOf(view) }
+    this.told ??= { schema: this.schema(), view, members: this.noteMembers(view) }
     const types = new Set([...(this.subscriptions.get(receiver)?.types ?? []), ...added])
     this.subscriptions.set(receiver, { version, types })
   }
@@ -72,7 +76,7 @@ export class ClusterEvents {
   /** Reports this node as down, so that drivers send their next requests elsewhere. */
   announceStop(): void {
     const { told } = this
-    const own = told?.members.get(told.view.map.seats[told.view.ownIndex]!)?.address
+    const own = told?.members.get(this.ownIdIn(told.view))?.address
     if (own !== undefined) this.publish({ type: 'STATUS_CHANGE', change: 'DOWN', ...own })
   }
 
@@ -80,35 +84,37 @@ export class ClusterEvents {
     const { view } = this.node
     const told = this.told!
     if (view.membersEpoch !== told.view.membersEpoch) return true
-    if (view !== told.view && !hasSameRing(view.map, told.view.map)) return true
+    if (view !== told.view && !hasSameRing(view.map, told.view.map, this.kind)) return true
     told.view = view
-    return view.everyone.some(
-      (seat) => told.members.get(view.map.seats[seat]!)?.isLive !== view.isLive(seat),
-    )
+    return view.everyone.some((seat) => this.wereLive[seat] !== view.isLive(seat))
   }
 
   private publishMembers(): void {
     const { told, node } = this
     if (told === undefined || node.isStopping) return
     const { view } = node
-    const members = this.membersOf(view)
-    const events = memberEvents(told.members, members)
-    const own = members.get(view.map.seats[view.ownIndex]!)?.address
-    if (own !== undefined && !hasSameRing(view.map, told.view.map)) {
+    const members = this.noteMembers(view)
+    const events = memberEvents(told.members, members, this.kind)
+    const own = members.get(this.ownIdIn(view))?.address
+    if (own !== undefined && !hasSameRing(view.map, told.view.map, this.kind)) {
       events.push({ type: 'TOPOLOGY_CHANGE', change: 'MOVED_NODE', ...own })
     }
     Object.assign(told, { view, members })
     for (const event of events) this.publish(event)
   }
 
-  private membersOf(view: ClusterView): Map<string, MemberState> {
-    const seats = view.everyone.filter((seat) => !view.isSuperseded(seat))
+  private noteMembers(view: ClusterView): Map<string, MemberState> {
+    this.wereLive = view.map.seats.map((_, seat) => view.isLive(seat))
     return new Map(
-      seats.map((seat) => {
-        const member = view.memberAt(seat)!
-        return [member.id, { address: this.addresses.of(member), isLive: view.isLive(seat) }]
-      }),
+      hostsOf(view, this.kind).map((host) => [
+        host.id,
+        { address: this.addresses.of(host), isLive: host.isLive },
+      ]),
     )
+  }
+
+  private ownIdIn(view: ClusterView): string {
+    return hostAt(view, view.ownIndex, this.kind).id
   }
 
   private publish(event: CqlEvent): void {
@@ -122,6 +128,7 @@ export class ClusterEvents {
 export function memberEvents(
   before: ReadonlyMap<string, MemberState>,
   after: ReadonlyMap<string, MemberState>,
+  kind: HostKind = 'machines',
 ): CqlEvent[] {
   const isAt = ({ address }: MemberState, { ip, port }: MemberAddress) =>
     address?.ip.equals(ip) === true && address.port === port
@@ -139,7 +146,7 @@ export function memberEvents(
     if (isLive === (!isNew && earlier.isLive)) continue
     // gocql ignores the port, and would stop using a healthy node with the same IP address.
     const sharing = [...after.values()].filter((each) => each.address?.ip.equals(address.ip))
-    if (!isLive && sharing.length > 1) continue
+    if (!isLive && sharing.length > 1 && kind === 'machines') continue
     events.push({ type: 'STATUS_CHANGE', change: isLive ? 'UP' : 'DOWN', ...address })
   }
   return events

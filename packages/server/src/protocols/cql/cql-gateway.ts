@@ -11,6 +11,7 @@ import { CqlSession, type SessionContext } from './cql-session'
 import { PagedLists } from './paged-lists'
 import { PreparedStatements } from './prepared-statements'
 import { StatementClock } from './statement-clock'
+import type { HostKind } from './system/driver-hosts'
 import { MemberAddresses } from './system/member-addresses'
 import { SystemRows } from './system/system-rows'
 
@@ -34,8 +35,8 @@ export class CqlGateway implements SessionContext, TablePart {
   readonly prepared: PreparedStatements
   readonly paged: PagedLists
   readonly clock: StatementClock
-  readonly system: SystemRows
-  readonly events: ClusterEvents
+  readonly system: Readonly<Record<HostKind, SystemRows>>
+  readonly events: Readonly<Record<HostKind, ClusterEvents>>
   statements = 0
   private readonly compression: CompressionBudget
 
@@ -47,8 +48,10 @@ export class CqlGateway implements SessionContext, TablePart {
     this.paged = new PagedLists(node.settings.memory.rows.lists)
     const { time, random } = node.transport
     this.clock = new StatementClock(time, random, node.coordinator.shared.stamper)
-    this.system = new SystemRows(node, addresses, tables)
-    this.events = new ClusterEvents(node, () => tables.schema.current, addresses)
+    this.system = byKind((kind) => new SystemRows(node, addresses, tables, kind))
+    this.events = byKind(
+      (kind) => new ClusterEvents(node, () => tables.schema.current, addresses, kind),
+    )
     this.compression = new CompressionBudget(node.transport.timers)
     tables.add(this)
   }
@@ -69,17 +72,21 @@ export class CqlGateway implements SessionContext, TablePart {
 
   forget(connection: CqlConnection): void {
     this.connections.delete(connection)
-    this.events.forget(connection)
+    for (const events of Object.values(this.events)) events.forget(connection)
   }
 
   setView(): void {
     this.prepared.setSchema(this.tables.schema.current)
-    this.events.check()
+    for (const events of Object.values(this.events)) events.check()
   }
 
   tick(nowMs: number): void {
     this.paged.tick(nowMs)
-    this.events.check()
+    for (const events of Object.values(this.events)) events.check()
+  }
+
+  announceStop(): void {
+    for (const events of Object.values(this.events)) events.announceStop()
   }
 
   /**
@@ -100,4 +107,8 @@ export class CqlGateway implements SessionContext, TablePart {
       if (isSilent || silentMs === 0) connection.turnAway(error)
     }
   }
+}
+
+function byKind<Part>(make: (kind: HostKind) => Part): Record<HostKind, Part> {
+  return { machines: make('machines'), lanes: make('lanes') }
 }

@@ -43,13 +43,14 @@ import {
   type StatementSession,
 } from './statement-context'
 import { StatementRequest } from './statement-request'
+import type { HostKind } from './system/driver-hosts'
 import { CQL_VERSION } from './system/system-rows'
 
 /** The most requests of a connection that are in progress without having passed the gate. */
 const UNGATED_MAX = 16
 
 export interface SessionContext extends StatementContext {
-  readonly events: ClusterEvents
+  readonly events: Readonly<Record<HostKind, ClusterEvents>>
   forget(connection: CqlConnection): void
 }
 
@@ -58,6 +59,7 @@ export class CqlSession implements FrameServer, StatementSession {
   ungated = 0
   readonly layouts = new KnownLayouts()
   readonly line = new WaitQueue(false)
+  readonly hostKind: HostKind
   private admitted: Login | undefined
   /** The version of the STARTUP frame; undefined before it. */
   private version: CqlVersion | undefined
@@ -74,6 +76,8 @@ export class CqlSession implements FrameServer, StatementSession {
     private readonly context: SessionContext,
   ) {
     this.origin = originOf('cql', connection.connection)
+    const isLane = context.node.settings.lane !== undefined
+    this.hostKind = isLane && !connection.connection.isPassed ? 'lanes' : 'machines'
     this.slot = new ConnectionSlot(context.node.access.quotas)
     this.awaitLogin()
   }
@@ -129,7 +133,7 @@ export class CqlSession implements FrameServer, StatementSession {
     } else if (request.kind === 'startup' || request.kind === 'authResponse') {
       throw unexpected(request, 'the connection is already initialized')
     } else if (request.kind === 'register') {
-      context.events.subscribe(connection, version, request.events)
+      context.events[this.hostKind].subscribe(connection, version, request.events)
       connection.answer(frame, encodeReady(frame))
     } else new StatementRequest(context, this, frame, request).start()
   }

@@ -137,7 +137,7 @@ class DirectRequest extends StatementRequest {
     }
     super(
       context,
-      { connection, login, keyspace, line, layouts: NO_LAYOUTS, ungated: 0 },
+      { connection, login, keyspace, line, layouts: NO_LAYOUTS, ungated: 0, hostKind: 'machines' },
       frameOf(call.body),
       batchType === undefined
         ? { kind: 'execute', id: NO_ID, parameters }

@@ -10,6 +10,7 @@ import type { CqlConnection } from './cql-connection'
 import type { PagedLists } from './paged-lists'
 import type { KnownLayouts, PreparedStatements } from './prepared-statements'
 import type { StatementClock } from './statement-clock'
+import type { HostKind } from './system/driver-hosts'
 import type { SystemRows } from './system/system-rows'
 
 /** A caller waits this long for a cluster that is forming. Most drivers give up after 5 s. */
@@ -23,7 +24,7 @@ export interface StatementContext {
   readonly prepared: PreparedStatements
   readonly paged: PagedLists
   readonly clock: StatementClock
-  readonly system: SystemRows
+  readonly system: Readonly<Record<HostKind, SystemRows>>
   /** The statements that are not answered, also those of closed connections. */
   statements: number
 }
@@ -37,6 +38,8 @@ export type StatementConnection = Pick<
 export interface StatementSession {
   readonly connection: StatementConnection
   readonly login: Login
+  /** What the system tables show as nodes. */
+  readonly hostKind: HostKind
   readonly layouts: Pick<KnownLayouts, 'note' | 'check' | 'findPrivate'>
   /** The connection's line at the `RequestGate`. */
   readonly line: WaitQueue

@@ -534,7 +534,8 @@ export class StatementRequest implements Execution, Waiter {
   private readSystemTable(plan: Plan, schema: Schema): void {
     const { node, system } = this.context
     this.wallMs = node.transport.time.wallMs
-    const running = system.storeFor(plan.uses[0]!.table, schema, this.session.login)
+    const { hostKind, login } = this.session
+    const running = system[hostKind].storeFor(plan.uses[0]!.table, schema, login)
     this.ungated(running.then((store) => plan.execute(this, store))).then(
       (result) => this.succeed(plan, result),
       (error: unknown) => this.fail(error, plan),

@@ -1,4 +1,4 @@
-import { keyspaceNumber } from '@cassiopeia/protocol'
+import { keyspaceNumber, machineAddress } from '@cassiopeia/protocol'
 import type { ClusterView } from '../../../cluster/topology/cluster-view'
 import { lastTokenOf } from './token-ring'
 
@@ -6,8 +6,8 @@ import { lastTokenOf } from './token-ring'
 const RANGES_MAX = 4_096
 
 /**
- * Returns the addresses of the replicas of a keyspace, by the last token of each range. Neighbouring
- * partitions with the same replicas are one range.
+ * Returns the addresses of the machines that hold a keyspace, by the last token of each range.
+ * Neighbouring partitions on the same machines are one range.
  * @param warn Is called if ranges are left out.
  */
 export function rangeOwners(
@@ -18,16 +18,20 @@ export function rangeOwners(
   const { partitionCount } = view.table
   const first = keyspaceNumber(keyspaceId) * partitionCount
   const ranges = new Map<string, readonly string[]>()
+  const machines = new Map(
+    view.everyone.map((seat) => [seat, machineAddress(view.memberAt(seat)!)]),
+  )
+  const ownersOf = (at: number) =>
+    view.rowOf(first + at).holders.map((seat) => machines.get(seat) ?? view.addressOf(seat))
   for (let at = 0; at < partitionCount; at += 1) {
-    const { holders } = view.rowOf(first + at)
-    const next = at + 1 < partitionCount ? view.rowOf(first + at + 1).holders : []
-    if (next.length === holders.length && next.every((seat) => holders.includes(seat))) continue
+    const owners = ownersOf(at)
+    const next = at + 1 < partitionCount ? ownersOf(at + 1) : []
+    if (next.length === owners.length && next.every((each) => owners.includes(each))) continue
     if (ranges.size === RANGES_MAX) {
       warn(`Only the first ${RANGES_MAX} ranges are listed.`)
       break
     }
-    const addresses = holders.map((seat) => view.addressOf(seat))
-    ranges.set(`${lastTokenOf(at, partitionCount)}`, addresses)
+    ranges.set(`${lastTokenOf(at, partitionCount)}`, owners)
   }
   return ranges
 }

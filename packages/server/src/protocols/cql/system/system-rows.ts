@@ -10,16 +10,11 @@ import {
   type TableStore,
   type Value,
 } from '@cassiopeia/cql'
-import {
-  type ClusterMap,
-  type ClusterMember,
-  FeatureLevel,
-  invariant,
-  parseAddress,
-} from '@cassiopeia/protocol'
+import { type ClusterMap, FeatureLevel, invariant, parseAddress } from '@cassiopeia/protocol'
 import type { Login } from '../../../cluster/access/login'
 import type { NodeContext } from '../../../services/keys/node-context'
 import type { TableService } from '../../../services/tables/table-service'
+import { type DriverHost, type HostKind, hostAt, hostsOf } from './driver-hosts'
 import type { MemberAddresses } from './member-addresses'
 import { AUTH_KEYSPACE, RoleListing } from './role-listing'
 import { estimatesReader, hasEstimates } from './size-estimates'
@@ -50,6 +45,7 @@ export class SystemRows {
     private readonly node: NodeContext,
     private readonly addresses: MemberAddresses,
     private readonly tables: Pick<TableService, 'sizes' | 'indexes'>,
+    private readonly kind: HostKind,
   ) {}
 
   /** Returns the store on which a `SELECT` of a system table is executed. */
@@ -81,21 +77,20 @@ export class SystemRows {
 
   private fieldsOf(table: string, schema: Schema): Fields[] {
     const { view } = this.node
-    const own = view.memberAt(view.ownIndex)!
+    const own = hostAt(view, view.ownIndex, this.kind)
     if (table === 'local') return [this.localFields(own, schema)]
     if (table === 'IndexInfo') return this.builtIndexes()
     if (table === 'built_views') return this.builtViews()
     if (table !== 'peers' && table !== 'peers_v2') return []
     const ownPort = parseAddress(own.address).port
-    return view.map.members.flatMap((member) => {
-      const address = this.addresses.of(member)
-      if (member.id === own.id || address === undefined) return []
-      if (view.isSuperseded(view.seatOf(member.id))) return []
+    return hostsOf(view, this.kind).flatMap((host) => {
+      const address = this.addresses.of(host)
+      if (host.id === own.id || address === undefined) return []
       // `peers` has no ports, so a driver would dial the wrong port of any other member.
       if (table === 'peers' && address.port !== ownPort) return []
       const { ip, port } = address
       return {
-        ...this.memberFields(member, schema),
+        ...this.hostFields(host, schema),
         peer: ip,
         peer_port: port,
         rpc_address: ip,
@@ -120,11 +115,11 @@ export class SystemRows {
     })
   }
 
-  private localFields(own: ClusterMember, schema: Schema): Fields {
+  private localFields(own: DriverHost, schema: Schema): Fields {
     const ip = this.addresses.of(own)?.ip ?? ANY_ADDRESS
     const { port } = parseAddress(own.address)
     return {
-      ...this.memberFields(own, schema),
+      ...this.hostFields(own, schema),
       key: 'local',
       bootstrapped: 'COMPLETED',
       broadcast_address: ip,
@@ -141,7 +136,7 @@ export class SystemRows {
     }
   }
 
-  private memberFields({ id, datacenter, rack }: ClusterMember, schema: Schema): Fields {
+  private hostFields({ id, datacenter, rack }: DriverHost, schema: Schema): Fields {
     return {
       data_center: datacenter,
       rack,
@@ -153,11 +148,14 @@ export class SystemRows {
     }
   }
 
-  /** The serialized tokens by member. They are kept, because drivers ask for them often. */
+  /** The serialized tokens by host. They are kept, because drivers ask for them often. */
   private tokens(): ReadonlyMap<string, Buffer> {
     const { map } = this.node.view
-    if (this.ring === undefined || (this.ring.map !== map && !hasSameRing(this.ring.map, map))) {
-      const sets = [...tokensOf(map)].map(([id, tokens]) => {
+    if (
+      this.ring === undefined ||
+      (this.ring.map !== map && !hasSameRing(this.ring.map, map, this.kind))
+    ) {
+      const sets = [...tokensOf(map, this.kind)].map(([id, tokens]) => {
         const texts = tokens.map(String).sort()
         const items = texts.map((text) => Buffer.from(text, 'latin1'))
         return [id, joinCollection(TOKEN_SET, items)] as const

@@ -14,6 +14,7 @@
 import type { PlacementTable } from '@cassiopeia/placement'
 import type { ClusterMap } from '@cassiopeia/protocol'
 import { placementTableOf } from '../../../cluster/topology/goal-rows'
+import { type HostKind, hostIdOf } from './driver-hosts'
 
 /** Drivers compute the replicas of each token for each keyspace, so a ring must not be larger. */
 const PARTITIONS_MAX = 4_096
@@ -28,18 +29,20 @@ export type RingSource = Pick<
   'members' | 'placement' | 'tables' | 'keyspaces' | 'replicationFactor' | 'scheme'
 >
 
-/** Returns the tokens of each member, by its id. Each member has at least one. */
-export function tokensOf(map: RingSource): Map<string, bigint[]> {
-  const ids = map.members.map(({ id }) => id)
-  const tables = detailedTables(map)
+/** Returns the tokens of each host, by its id. Each host has at least one. */
+export function tokensOf(map: RingSource, kind: HostKind): Map<string, bigint[]> {
+  const ids = hostIdsOf(map, kind)
+  const tables = isDetailed(map, ids.length) ? placementsOf(map).map(placementTableOf) : []
   if (tables.length === 0) {
     return new Map(ids.map((id, at) => [id, [lastTokenOf(at, ids.length)]]))
   }
   const tokens = new Map(ids.map((id) => [id, [] as bigint[]]))
   const { partitionCount } = tables[0]!
-  const placed = new Set(tables.flatMap((table) => idsWithPartitions(table)))
+  const hostIds = new Map(map.members.map((member) => [member.id, hostIdOf(member, kind)]))
+  const hostOf = (memberId: string) => hostIds.get(memberId) ?? memberId
+  const placed = new Set(tables.flatMap((table) => idsWithPartitions(table)).map(hostOf))
   for (let partition = 0; partition < partitionCount; partition += 1) {
-    const owners = tables.flatMap((table) => ownersOf(table, partition))
+    const owners = tables.flatMap((table) => ownersOf(table, partition)).map(hostOf)
     // Drivers ignore a node without tokens. Behind the slots, its token attracts no requests.
     if (partition === 0) owners.push(...ids.filter((id) => !placed.has(id)))
     let token = lastTokenOf(partition, partitionCount) - BigInt(owners.length)
@@ -51,22 +54,23 @@ export function tokensOf(map: RingSource): Map<string, bigint[]> {
   return tokens
 }
 
-/** Whether two maps have the same ring. It costs far less than computing the rings. */
-export function hasSameRing(a: RingSource, b: RingSource): boolean {
-  if (a.members.length !== b.members.length) return false
-  if (a.members.some(({ id }, at) => id !== b.members[at]!.id)) return false
-  if (isDetailed(a) !== isDetailed(b)) return false
-  if (!isDetailed(a)) return true
+/** Whether two maps are sure to have the same ring. It costs far less than computing the rings. */
+export function hasSameRing(a: RingSource, b: RingSource, kind: HostKind): boolean {
+  const ids = hostIdsOf(a, kind)
+  if (ids.join() !== hostIdsOf(b, kind).join()) return false
+  if (isDetailed(a, ids.length) !== isDetailed(b, ids.length)) return false
+  if (!isDetailed(a, ids.length)) return true
   const [own, others] = [placementsOf(a), placementsOf(b)]
   return own.length === others.length && own.every((each, at) => each.equals(others[at]!))
 }
 
-/** Returns no tables if each member has one token. */
-function detailedTables(map: RingSource): PlacementTable[] {
-  return isDetailed(map) ? placementsOf(map).map(placementTableOf) : []
+/** The ids are sorted, so that further lanes do not change the order of the machines. */
+function hostIdsOf({ members }: RingSource, kind: HostKind): string[] {
+  return [...new Set(members.map((member) => hostIdOf(member, kind)))].sort()
 }
 
-function isDetailed(map: RingSource): boolean {
+/** If the ring is not detailed, each host has one token. */
+function isDetailed(map: RingSource, hosts: number): boolean {
   const tables = placementsOf(map).map(placementTableOf)
   const { partitionCount } = tables[0]!
   const slots = tables.reduce((sum, table) => sum + table.replicationFactor, 0)
@@ -76,7 +80,7 @@ function isDetailed(map: RingSource): boolean {
   const keyspaces = (map.keyspaces ?? []).filter(({ isDropped }) => isDropped !== true)
   return [map, ...keyspaces].some(({ replicationFactor, scheme }) => {
     const replicas = scheme?.reduce((sum, { factor }) => sum + factor, 0) ?? replicationFactor
-    return replicas < map.members.length
+    return replicas < hosts
   })
 }
 
