@@ -3,6 +3,7 @@ import {
   CassioError,
   type ClusterMap,
   type ClusterMember,
+  machineAddress,
   type NodeCause,
   refusesConnection,
   VALUE_BYTES_DEFAULT,
@@ -62,6 +63,9 @@ export interface Locality {
  * lead to the same node, the first connection stays. A contact point that is not a member's address
  * is dialled again only while some member cannot be reached, since it may then be the only way into
  * the cluster. In a cluster with datacenters the pool keeps only the members that `locality` wants.
+ *
+ * The address of a machine with lanes leads to any of them. The pool dials that address if all the
+ * lanes have failed, because a firewall may block their own ports.
  *
  * A login lasts as long as its connection. So for new credentials the pool dials each node a second
  * time. When this successor connection is ready it gets the new requests, and the old connection
@@ -157,15 +161,23 @@ export class ConnectionPool implements ConnectionOwner {
       if (this.isOfOtherCluster(connection)) connection.close(otherClusterError())
       else if (this.hasLeft(connection)) connection.leave(leftError())
     }
-    for (const node of this.nodes.values()) node.memberId = undefined
+    for (const node of this.nodes.values()) {
+      node.memberId = undefined
+      node.lanes = undefined
+    }
     for (const { id, address, datacenter } of members) {
-      const node = this.nodes.get(address) ?? new PoolNode(address, false)
+      const node = this.addNode(address)
       node.memberId = id
       node.datacenter = datacenter
-      this.nodes.set(address, node)
+    }
+    const lanes = members.filter(({ lane }) => lane !== undefined)
+    for (const member of lanes.sort((a, b) => a.lane! - b.lane!)) {
+      const machine = this.addNode(machineAddress(member))
+      machine.lanes = [...(machine.lanes ?? []), this.addNode(member.address)]
+      machine.datacenter = member.datacenter
     }
     for (const node of this.nodes.values()) {
-      if (node.memberId !== undefined || node.isContactPoint) continue
+      if (node.memberId !== undefined || node.lanes !== undefined || node.isContactPoint) continue
       this.nodes.delete(node.address)
       node.redial?.cancel()
       node.connection?.leave(leftError())
@@ -193,10 +205,13 @@ export class ConnectionPool implements ConnectionOwner {
     )
   }
 
+  /** For the address of a machine with lanes, returns its first lane that is connected. */
   nodeAt(address: string): PoolNode | undefined {
     const node = this.nodes.get(address)
     const member = this.members.find((each) => each.address === address)
-    return member === undefined ? node : this.nodeOfMember(member)
+    if (member !== undefined) return this.nodeOfMember(member)
+    const lanes = node?.lanes?.map((lane) => this.reachedAs(lane)) ?? []
+    return lanes.find(({ isReady }) => isReady) ?? lanes[0] ?? node
   }
 
   /** Returns `node` if it is connected, or else a connected node for the same member, if any. */
@@ -313,9 +328,12 @@ export class ConnectionPool implements ConnectionOwner {
    * not poll the map, so it may know none of the nodes that remain.
    */
   onOtherMembers(addresses: readonly string[]): void {
-    for (const address of addresses) {
-      if (!this.nodes.has(address)) this.nodes.set(address, new PoolNode(address, false))
-    }
+    for (const address of addresses) this.addNode(address)
+  }
+
+  private addNode(address: string): PoolNode {
+    if (!this.nodes.has(address)) this.nodes.set(address, new PoolNode(address, false))
+    return this.nodes.get(address)!
   }
 
   /** Returns a time for a new stamp to exceed: an upper bound of all stamps assigned so far. */
@@ -529,6 +547,9 @@ export class ConnectionPool implements ConnectionOwner {
 
   private isWanted(node: PoolNode): boolean {
     if (node.memberId !== undefined) return !this.isReached(node.memberId) && this.isInUse(node)
+    if (node.lanes !== undefined && !node.isContactPoint) {
+      return node.lanes.every((lane) => lane.failures > 0 && this.isWanted(lane))
+    }
     const isMissing = ({ id, address }: ClusterMember) =>
       !this.isReached(id) && this.isInUse(this.nodes.get(address))
     return this.members.length === 0 || this.members.some(isMissing)

@@ -10,6 +10,8 @@ export class PoolNode implements Routable {
   readonly target: HostPort
   /** The id of the member that has this address in the cluster map. */
   memberId: string | undefined
+  /** If this is the address of a machine with lanes: the lanes, in their order. */
+  lanes: PoolNode[] | undefined
   /** The datacenter of the member at this address, if known. */
   datacenter: string | undefined
   connection: NodeConnection | undefined

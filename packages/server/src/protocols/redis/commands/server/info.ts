@@ -1,5 +1,13 @@
 import type { Usage } from '@cassiopeia/env'
-import { KeySet, type NodeStatus, type ScanParams, unpackCells } from '@cassiopeia/protocol'
+import {
+  KeySet,
+  machineAddress,
+  type NodeStatus,
+  parseAddress,
+  type ScanParams,
+  unpackCells,
+} from '@cassiopeia/protocol'
+import { ownMachineAddress } from '../../../../base/common/options'
 import type { ClientKeyspace } from '../../../../services/keys/client-keyspace'
 import { argument, many, optional } from '../../arguments/command-arguments'
 import type { CommandSpec } from '../../command'
@@ -84,7 +92,7 @@ function sections(session: RespSession, status: NodeStatus): Readonly<Record<str
       ...(usage && { arch_bits: usage.archBits }),
       cassiopeia_version: status.version,
       run_id: status.nodeId.replaceAll('-', '').padEnd(40, '0'),
-      tcp_port: status.address.slice(status.address.lastIndexOf(':') + 1),
+      tcp_port: parseAddress(ownMachineAddress(node.settings)).port,
       server_time_usec: Math.floor(node.wallMs()) * 1000,
       uptime_in_seconds: uptime,
       uptime_in_days: Math.floor(uptime / 86_400),
@@ -147,13 +155,10 @@ function replicationFields({ members, nodeId }: NodeStatus, isReadOnly: boolean)
   const writer = members.find(({ id, state, readOnly }) => {
     return id !== nodeId && state === 'alive' && readOnly !== true
   })
-  const portAt = writer === undefined ? 0 : writer.address.lastIndexOf(':')
+  const master = writer && parseAddress(machineAddress(writer))
   return {
     role: 'slave',
-    ...(writer && {
-      master_host: writer.address.slice(0, portAt).replace(/^\[|\]$/g, ''),
-      master_port: writer.address.slice(portAt + 1),
-    }),
+    ...(master && { master_host: master.host, master_port: master.port }),
     // Always 'up': this node's answers do not depend on its link to the supposed master.
     master_link_status: 'up',
     slave_read_only: 1,
