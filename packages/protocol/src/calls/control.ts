@@ -123,6 +123,8 @@ export type ControlMethod =
   | 'at-home'
   | 'sweep-keys'
   | 'lease-at-home'
+  | 'lane-sql'
+  | 'lane-sql-write'
   | 'table-condition'
   | 'watch'
   | 'watch-hurry'

@@ -109,6 +109,7 @@ const FORWARDED_ONCE: ReadonlySet<string> = new Set([
   'at-home',
   'resp',
   'table-condition',
+  'lane-sql-write',
 ])
 /** The audit log truncates longer descriptions of a change of members. */
 const DESCRIPTION_LENGTH_MAX = 4_096
@@ -334,6 +335,7 @@ export class NodeCalls {
       if (method === 'transaction') return await this.transaction(params, deadlineMs, false)
       if (method === 'at-home') return await this.atHome(from, params, deadlineMs)
       if (method === 'resp') return await runForwarded(redis, params, deadlineMs)
+      if (method === 'lane-sql-write') return await this.parts.sql().answerLane(params, deadlineMs)
       return await tables.load().answerPeer(from, method, params, deadlineMs)
     } finally {
       this.forwardedInFlight -= 1
@@ -429,6 +431,7 @@ export class NodeCalls {
     }
     if (method === 'knows-ca') return node.transport.tls?.knowsCa(params) ?? true
     if (method === 'bucket-probe') return this.parts.bucket.readProbe(from, params)
+    if (method === 'lane-sql') return this.parts.sql().answerLane(params, deadlineMs)
     if (method === 'sweep-keys') return this.parts.leases.sweep(params)
     if (method === 'lease-at-home') return this.parts.leases.answerForwarded(params, deadlineMs)
     if (method.startsWith('table-')) {

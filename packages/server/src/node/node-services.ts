@@ -1,5 +1,4 @@
 import { formOf } from '@cassiopeia/collections'
-import type { Ports } from '@cassiopeia/env'
 import { Files } from '@cassiopeia/files'
 import { sumOf, ValueKind, valueBytesMax } from '@cassiopeia/protocol'
 import type { SharedTimer } from '../base/common/shared-timer'
@@ -444,7 +443,7 @@ function connectKeyServices(
     generations,
     keyspaces,
     leases,
-    sql: new SqlLoader(context, ports),
+    sql: new SqlLoader(context, parts),
     tables,
   }
 }
@@ -561,13 +560,13 @@ export class SqlLoader {
 
   constructor(
     private readonly context: NodeContext,
-    private readonly ports: Ports,
+    private readonly parts: Pick<NodeParts, 'ports' | 'calls'>,
   ) {}
 
   load(): SqlService {
     const loaded =
       require('../services/sql/sql-service') as typeof import('../services/sql/sql-service')
-    this.service ??= new loaded.SqlService(this.context, this.ports)
+    this.service ??= new loaded.SqlService(this.context, this.parts.ports, this.parts.calls)
     return this.service
   }
 }

@@ -19,7 +19,6 @@ const SILENCE_MS_MAX = 15_000
 const ANSWER_BYTES = 1024 * 1024
 
 class Feed {
-  readonly unsent: UnsentOutput<FeedEvent>
   /**
    * By the subscription's number. The value is undefined while the subscription is being set up.
    */
@@ -33,10 +32,9 @@ class Feed {
   constructor(
     readonly id: string,
     readonly login: Login,
-    total: UnsentTotal,
+    readonly unsent: UnsentOutput<FeedEvent>,
     timers: Timers,
   ) {
-    this.unsent = new UnsentOutput(total)
     this.sleeper = new Sleeper(timers)
   }
 }
@@ -48,6 +46,8 @@ export class SqlFeeds {
   constructor(
     private readonly timers: Timers,
     private readonly total: UnsentTotal,
+    /** Whether a feed has the subscriptions of many clients, so that each must fail alone. */
+    private readonly isShared = false,
   ) {}
 
   /** Waits for events. @throws CassioError CASSIO_UNAVAILABLE if the feed has ended. */
@@ -73,7 +73,7 @@ export class SqlFeeds {
     params: unknown,
     login: Login,
     follow: (listener: SqlListener) => Promise<SqlStream | undefined>,
-  ): Promise<void> {
+  ): Promise<SqlStream | undefined> {
     const { feed: id, number } = (params ?? {}) as Partial<SqlFeedTarget>
     const feed = this.find(id, login)
     const { streams } = feed
@@ -82,7 +82,12 @@ export class SqlFeeds {
       if (!streams.has(number)) return
       const full = feed.unsent.add([number, event], 'code' in event ? [] : event)
       if (full === undefined) feed.sleeper.wake()
-      else this.end(feed, full)
+      else if (!this.isShared) this.end(feed, full)
+      else {
+        this.unsubscribe({ feed: id, number }, login)
+        feed.unsent.force([number, 'code' in event ? event : errorToWire(full)])
+        feed.sleeper.wake()
+      }
     }
     const onEnd = (error: CassioError) => {
       add(errorToWire(error))
@@ -93,6 +98,7 @@ export class SqlFeeds {
       const stream = await follow({ onEvent: add, onEnd })
       if (streams.has(number)) streams.set(number, stream)
       else stream?.close()
+      return stream
     } catch (error) {
       streams.delete(number)
       throw error
@@ -117,7 +123,8 @@ export class SqlFeeds {
     if (this.feeds.size >= FEEDS_MAX) {
       throw new CassioError('CASSIO_OVERLOADED', `${FEEDS_MAX} clients subscribe at this node`)
     }
-    const feed = new Feed(id, login, this.total, this.timers)
+    const backlogBytesMax = this.isShared ? this.total.bytesMax : undefined
+    const feed = new Feed(id, login, new UnsentOutput(this.total, backlogBytesMax), this.timers)
     this.feeds.set(id, feed)
     return feed
   }

@@ -8,6 +8,7 @@ import {
 import type { Login } from '../../cluster/access/login'
 import type { WatchLevel } from '../../replication/watch/watched-replicas'
 import type { NodeContext } from '../keys/node-context'
+import type { ResumableIds } from './resumable'
 import { accessOf, checkCommit } from './sql-access'
 import { StoreCalls } from './store-calls'
 import { sqlEntry } from './thread/entry'
@@ -48,6 +49,12 @@ export interface SqlStream {
   readonly name: string
   /** May be called twice. */
   close(): void
+}
+
+/** Runs SQL in this member, or has lane 0 of its machine run it. */
+export interface SqlServer extends Pick<NodeView, 'follow' | 'staleMs'> {
+  readonly resumable: ResumableIds
+  ask(method: RequestMethod, request: SqlRequest): Promise<Encoded>
 }
 
 interface Pending extends SqlRequest {
@@ -361,7 +368,7 @@ export class NodeView {
   }
 }
 
-const MAY_BE_APPLIED = {
+export const MAY_BE_APPLIED = {
   applied: 'unknown',
   advice: 'The write may have taken effect: query its rows before you repeat it.',
 } as const

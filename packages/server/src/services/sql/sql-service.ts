@@ -6,6 +6,7 @@ import {
   type SqlMethod,
   sumOf,
 } from '@cassiopeia/protocol'
+import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { Login } from '../../cluster/access/login'
 import { countsOutside } from '../../replication/paxos/home/home-replicas'
 import { type WatchLevel, watchLevelFor } from '../../replication/watch/watched-replicas'
@@ -13,9 +14,18 @@ import type { NodeContext } from '../keys/node-context'
 import { checkWritable } from '../keys/request-guards'
 import { AwaitedWrites, hasAfter } from './awaited-writes'
 import { SqlFeeds } from './feeds'
-import { NodeView, type SqlListener, type SqlRequest, type SqlStream } from './node-view'
+import type { SqlForwarder } from './lanes/sql-forwarder'
+import type { SqlRelay } from './lanes/sql-relay'
+import {
+  NodeView,
+  type SqlListener,
+  type SqlRequest,
+  type SqlServer,
+  type SqlStream,
+} from './node-view'
+import { localIds, type ResumableIds } from './resumable'
 import { checkReads, checkSchemaChange } from './sql-access'
-import type { Encoded, RequestMethod, SubscribeMethod } from './thread/messages'
+import { type Encoded, isWrite, type RequestMethod, type SubscribeMethod } from './thread/messages'
 import { UnsentOutput, type UnsentTotal } from './unsent-output'
 
 /** A view (see `SqlService`) is closed after this long without a request or a subscriber. */
@@ -43,6 +53,7 @@ const REQUEST_METHODS = {
  * - `awaited-writes` and `home-changes` make a query outside the home datacenters see the writes
  *   that its option `after` names.
  * - `feeds` carries events to the SDK, and `unsent-output` limits what clients leave unread.
+ * - `lanes/` lets all lanes of a machine use the view of lane 0.
  *
  * Outside the home datacenters, a node with a LOCAL consistency level answers queries from a local
  * view, which follows its own datacenter. Writes get a second view, which follows the home. The
@@ -50,19 +61,29 @@ const REQUEST_METHODS = {
  * last `SCHEMA_LEASE_MS`. The local view cannot ensure that, because it looks fresh even while it
  * is cut off from the home.
  */
-export class SqlService {
+export class SqlService implements SqlServer {
   writesInFlight = 0
+  readonly resumable: ResumableIds
   private readonly views = new Map<WatchLevel, NodeView>()
   private readonly total: UnsentTotal
   private readonly feeds: SqlFeeds
   private readonly awaited: AwaitedWrites
+  /** Set in every lane but lane 0. Such a lane opens no view. */
+  private readonly forwarder: SqlForwarder | undefined
+  private relay: SqlRelay | undefined
   private checkTimer: Timer | undefined
   private staysOpen = false
 
   constructor(
     private readonly node: NodeContext,
     private readonly ports: Pick<Ports, 'workers' | 'random'>,
+    calls: PeerCalls,
   ) {
+    if ((node.settings.lane?.index ?? 0) > 0) {
+      const loaded = require('./lanes/sql-forwarder') as typeof import('./lanes/sql-forwarder')
+      this.forwarder = new loaded.SqlForwarder(node, calls)
+    }
+    this.resumable = this.forwarder?.resumable ?? localIds()
     this.total = { bytes: 0, bytesMax: node.settings.memory.limits.sqlResults }
     this.feeds = new SqlFeeds(node.transport.timers, this.total)
     this.awaited = new AwaitedWrites(node, () => this.open(ConsistencyLevel.LOCAL_QUORUM))
@@ -75,6 +96,7 @@ export class SqlService {
 
   /** Opens the view now, and never closes it for lack of use. */
   keepOpen(): void {
+    if (this.forwarder !== undefined) return
     this.staysOpen = true
     try {
       this.open()
@@ -102,25 +124,47 @@ export class SqlService {
     const deadlineMs = Math.min(callDeadlineMs, this.node.nowMs() + limitMs)
     const request = { params, form: 'packed', login, what, deadlineMs } as const
     if (what !== 'sql-subscribe') return this.ask(REQUEST_METHODS[what], request)
-    return this.feeds.subscribe(params, login, (to) => this.follow('subscribe', request, to))
+    await this.feeds.subscribe(params, login, (to) => this.follow('subscribe', request, to))
+    return undefined
+  }
+
+  /** Serves a call of another lane. */
+  answerLane(params: unknown, deadlineMs: number): Promise<unknown> {
+    if (this.relay === undefined) {
+      const loaded = require('./lanes/sql-relay') as typeof import('./lanes/sql-relay')
+      this.relay = new loaded.SqlRelay(this.node, this, this.total)
+    }
+    return this.relay.answer(params, deadlineMs)
   }
 
   /** @throws CassioError. */
   async ask(method: RequestMethod, request: SqlRequest): Promise<Encoded> {
     const { login, what, params } = request
-    const isWrite = method === 'write' || method === 'applySchema'
+    if (this.forwarder !== undefined) {
+      const answer = this.forwarder.ask(method, request)
+      return isWrite(method) ? this.counted(answer) : answer
+    }
     if (method === 'planSchema' || method === 'applySchema') checkSchemaChange(login, what)
     else checkReads(login, what, params)
     // Fetch the writes that `after` names, even for a write: the SDK sends a node each token once.
     const local = this.mayLack(request) ? await this.awaited.bring(request) : undefined
     const level = local && ConsistencyLevel.LOCAL_QUORUM
-    if (!isWrite) return (await this.open(level).ask(method, local ?? request)).answer
+    if (!isWrite(method)) return (await this.open(level).ask(method, local ?? request)).answer
     checkWritable(this.node)
+    return this.counted(this.write(method, request))
+  }
+
+  private async write(method: RequestMethod, request: SqlRequest): Promise<Encoded> {
+    const { answer, seen } = await this.open(ConsistencyLevel.QUORUM).ask(method, request)
+    await this.untilQueriesSee(seen, request)
+    return answer
+  }
+
+  /** Makes a stop of the node wait for a write. */
+  private async counted(write: Promise<Encoded>): Promise<Encoded> {
     this.writesInFlight += 1
     try {
-      const { answer, seen } = await this.open(ConsistencyLevel.QUORUM).ask(method, request)
-      await this.untilQueriesSee(seen, request)
-      return answer
+      return await write
     } finally {
       this.writesInFlight -= 1
     }
@@ -131,6 +175,7 @@ export class SqlService {
     request: SqlRequest,
     listener: SqlListener,
   ): Promise<SqlStream | undefined> {
+    if (this.forwarder !== undefined) return this.forwarder.follow(method, request, listener)
     checkReads(request.login, request.what, request.params)
     if (method === 'resume' && this.views.size === 0) return undefined
     const local = this.mayLack(request) ? await this.awaited.bring(request) : undefined
@@ -146,6 +191,8 @@ export class SqlService {
   /** Ends all subscriptions, because the node stops. */
   endStreams(): void {
     this.feeds.close(stopping())
+    this.relay?.feeds.close(stopping())
+    this.forwarder?.endStreams(stopping())
     for (const view of this.views.values()) view.endStreams(stopping())
   }
 
@@ -153,6 +200,7 @@ export class SqlService {
   async close(): Promise<void> {
     this.checkTimer?.cancel()
     this.awaited.close()
+    this.relay?.close()
     this.endStreams()
     await Promise.all([...this.views.values()].map((view) => view.close(stopping())))
   }
@@ -171,7 +219,8 @@ export class SqlService {
   }
 
   /** How far the views with subscribers may be behind. */
-  private get staleMs(): number {
+  get staleMs(): number {
+    if (this.forwarder !== undefined) return this.forwarder.staleMs
     const views = [...this.views.values()]
     const followed = views.filter(({ hasStreams }) => hasStreams || views.length === 1)
     return Math.max(0, ...followed.map(({ staleMs }) => staleMs))

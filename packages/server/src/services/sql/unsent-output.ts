@@ -18,7 +18,10 @@ export class UnsentOutput<Item> {
   private bytes = 0
   private largest = 0
 
-  constructor(private readonly total: UnsentTotal) {}
+  constructor(
+    private readonly total: UnsentTotal,
+    private readonly backlogBytesMax: number = BACKLOG_BYTES_MAX,
+  ) {}
 
   get isEmpty(): boolean {
     return this.items.length === 0
@@ -26,15 +29,22 @@ export class UnsentOutput<Item> {
 
   /** Queues an item. @returns an error instead if too much output is unread already. */
   add(item: Item, content: Encoded): CassioError | undefined {
-    const bytes = content.reduce((sum, part) => sum + part.length, EVENT_BYTES)
-    if (this.bytes - this.largest > BACKLOG_BYTES_MAX || this.total.bytes > this.total.bytesMax) {
-      const advice = 'Read faster, or select less. Then ask again.'
-      return new CassioError('CASSIO_OVERLOADED', 'too many rows wait to be read', { advice })
+    if (
+      this.bytes - this.largest > this.backlogBytesMax ||
+      this.total.bytes > this.total.bytesMax
+    ) {
+      return unreadError()
     }
+    this.force(item, content)
+    return undefined
+  }
+
+  /** Queues an item whatever the limits say. */
+  force(item: Item, content: Encoded = []): void {
+    const bytes = content.reduce((sum, part) => sum + part.length, EVENT_BYTES)
     this.items.push({ item, bytes })
     this.largest = Math.max(this.largest, bytes)
     this.count(bytes)
-    return undefined
   }
 
   /** Returns the oldest items up to this size, but at least one. They stay queued until `drop`. */
@@ -59,4 +69,9 @@ export class UnsentOutput<Item> {
     this.bytes += bytes
     this.total.bytes += bytes
   }
+}
+
+export function unreadError(): CassioError {
+  const advice = 'Read faster, or select less. Then ask again.'
+  return new CassioError('CASSIO_OVERLOADED', 'too many rows wait to be read', { advice })
 }

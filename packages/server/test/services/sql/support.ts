@@ -50,8 +50,9 @@ export async function stream(
   line: string,
   body = '',
   given: Headers = {},
+  node = 0,
 ) {
-  const wire = await WireClient.dial(cluster.simulation, cluster.contactPoints[0]!)
+  const wire = await WireClient.dial(cluster.simulation, cluster.contactPoints[node]!)
   const headers = {
     Host: 'localhost',
     Connection: 'close',

@@ -118,6 +118,8 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   'at-home': 'peer',
   'sweep-keys': 'peer',
   'lease-at-home': 'peer',
+  'lane-sql': 'peer',
+  'lane-sql-write': 'peer',
   'resting-epoch': 'peer',
   'default-ttls': 'peer',
   'voter-state': 'peer',

@@ -1,4 +1,4 @@
-import { BoundedMap, CassioError, invalid, parseDuration } from '@cassiopeia/protocol'
+import { CassioError, invalid, parseDuration } from '@cassiopeia/protocol'
 import type { SqlRequest } from '../../../services/sql/node-view'
 import type { SqlService } from '../../../services/sql/sql-service'
 import type { Encoded, RequestMethod, SubscribeMethod } from '../../../services/sql/thread/messages'
@@ -14,32 +14,14 @@ export interface SqlParameters {
   readonly table?: string
 }
 
-/** What the node remembers of a subscription, so that the same user can resume it by its id. */
-interface ResumableSubscription {
-  readonly user: string
-  readonly name: string
-  /** The parsed parameter `table`. Kept as JSON, since substrings would pin the whole URL. */
-  readonly tables: string | undefined
-}
-
 /** Twice the size that an SQL transaction may write. */
 const BODY_BYTES_MAX = 2 * 1024 * 1024
 const TIMEOUT_MS = 10_000
-/** The most subscription ids that are remembered. The least recently used are dropped. */
-const IDS_MAX = 20_000
-/** The size limit for the `tables` fields of all remembered subscriptions together. */
-const IDS_BYTES_MAX = 8 * 1024 * 1024
 /** About this many bytes of a subscription's events are sent at a time. */
 const WRITE_BYTES = 256 * 1024
 
 /** Passes HTTP requests to the node's SQL view (its copy in SQLite), and sends the answers. */
 export class SqlAnswers {
-  private readonly ids = new BoundedMap<ResumableSubscription>({
-    entriesMax: IDS_MAX,
-    weightMax: IDS_BYTES_MAX,
-    weigh: ({ tables }) => tables?.length ?? 0,
-  })
-
   constructor(
     private readonly services: HttpServices,
     private readonly sql: () => SqlService,
@@ -78,8 +60,8 @@ export class SqlAnswers {
   }
 
   /** Returns the parameters that resume a subscription. Another user's id yields an empty id. */
-  resumeParamsOf(exchange: Exchange, id: string): object {
-    const known = this.ids.get(id)
+  async resumeParamsOf(exchange: Exchange, id: string): Promise<object> {
+    const known = await this.sql().resumable.get(id)
     return known?.user === exchange.login.user
       ? { id: known.name, tables: known.tables && JSON.parse(known.tables) }
       : { id: '' }
@@ -113,7 +95,8 @@ export class SqlAnswers {
       exchange.whenStopped(() => onEnd(endOf(exchange.stopProblem)))
       const { tables } = request.params as { readonly tables?: unknown }
       const known = { user: exchange.login.user, name: stream.name, tables: JSON.stringify(tables) }
-      if (method !== 'followTable') this.ids.setNewest(id, known)
+      if (method !== 'followTable') await this.sql().resumable.setNewest(id, known)
+      if (exchange.isOver) throw new CallerGone()
       const headers = { 'Content-Type': JSON_LINES, 'X-Accel-Buffering': 'no' }
       exchange.begin(200, { ...headers, 'Corro-Query-Id': id, 'Corro-Query-Hash': id })
       exchange.response.flushHeaders()

@@ -124,7 +124,7 @@ export function sqlRoutes(services: HttpServices, sql: () => SqlService): readon
       },
       async run(exchange, { from, skip_rows: skipsRows }) {
         const id = exchange.pathVariables.id!.toLowerCase()
-        const params = { ...answers.resumeParamsOf(exchange, id), from, skipsRows }
+        const params = { ...(await answers.resumeParamsOf(exchange, id)), from, skipsRows }
         const request = await answers.receive(exchange, {}, () => params)
         await answers.stream(exchange, 'resume', request, id)
       },

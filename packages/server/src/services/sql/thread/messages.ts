@@ -31,6 +31,10 @@ export type RequestMethod =
   | 'reread'
 export type SubscribeMethod = 'subscribe' | 'resume' | 'followTable'
 
+export function isWrite(method: RequestMethod): boolean {
+  return method === 'write' || method === 'applySchema'
+}
+
 export interface ViewRequest {
   readonly type: 'request'
   readonly id: number
