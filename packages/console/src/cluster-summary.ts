@@ -36,7 +36,7 @@ export function summarise(status: NodeStatus): Summary {
   const lost = members.filter(({ state }) => state !== 'alive')
   if (lost.length > 0) {
     const verb = lost.length === 1 ? 'does' : 'do'
-    const extent = lost.some(({ lanesAlive }) => lanesAlive) ? ' on all lanes' : ''
+    const extent = lost.some(({ lanesAlive }) => lanesAlive) ? ' on some lanes' : ''
     const title = `${lost.length} of ${plural(members.length, noun)} ${verb} not answer${extent}`
     if (status.datacenters) return { title, ...effectOfLoss(status, status.datacenters) }
     const replicas = Math.min(replicationFactor, members.length)

@@ -15,7 +15,7 @@ function statusOf(states: readonly MemberStatus['state'][], more: Partial<NodeSt
 describe('console: summary', () => {
   test.each([
     [0, '1 of 3 machines does not answer'],
-    [1, '1 of 3 machines does not answer on all lanes'],
+    [1, '1 of 3 machines does not answer on some lanes'],
   ])(
     'summary: a machine has %i of its lanes left: it counts as one failure',
     (lanesAlive, title) => {

@@ -82,6 +82,17 @@ describe('lanes: reports', () => {
     spy.mockRestore()
   })
 
+  test('problems: both lanes find their disk full: one problem, of the machine', async () => {
+    const spies = [0, 1].map((lane) => {
+      const { store } = lanes.node(0, lane).coordinator.shared.local
+      const stats = { ...store.stats(), diskFull: true }
+      return jest.spyOn(store, 'stats').mockReturnValue(stats)
+    })
+    await lanes.cluster.advance(3_000)
+    expect(status().problems).toMatchObject([{ kind: 'disk-full', node: '1.invalid:9000' }])
+    for (const spy of spies) spy.mockRestore()
+  })
+
   test('a lane dies, and then its machine: each is reported once, by its own address', async () => {
     lanes.cluster.kill(lanes.indexOf(0, 1))
     expect(await read('/ready')).toContain('lane 1: it does not answer')
