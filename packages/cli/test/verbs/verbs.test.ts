@@ -64,6 +64,17 @@ describe('verbs: log-level, profile', () => {
     expect(text).toMatch(/10.0.0.1:9000 +debug +in 10m.*, then info/)
   })
 
+  test.each([
+    ['db:9000', ['10.0.0.1:9001', '10.0.0.1:9002']],
+    ['db:9002', ['db:9002']],
+  ])('log-level: %s, on a machine with lanes: changes %j', async (name, changed) => {
+    const client = new FakeClient()
+    const lanes = ['10.0.0.1:9001', '10.0.0.1:9002']
+    const answer = { level: 'warn', usual: 'info', leftMs: null, lanes }
+    jest.spyOn(client, 'logLevel').mockResolvedValue(answer as never)
+    expect((await run(`log-level warn ${name}`, client)).text.match(/^\S+:\d+/gm)).toEqual(changed)
+  })
+
   test('profile: writes to standard output', async () => {
     expect((await run('profile 10.0.0.1:9000 --output -')).text).toBe('{}')
   })
