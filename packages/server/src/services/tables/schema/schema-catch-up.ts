@@ -38,7 +38,10 @@ export async function catchUp(parts: CatchUpParts): Promise<void> {
 
 /** @returns 0 if no peer has answered. */
 async function epochOfPeers({ node: { view }, calls }: CatchUpParts): Promise<number> {
-  const others = view.everyone.filter((seat) => seat !== view.ownIndex && view.isLive(seat))
+  // The lanes of this machine were away together with this one.
+  const isOwn = (seat: number) =>
+    view.isOneMachine ? seat === view.ownIndex : view.isOnOwnMachine(seat)
+  const others = view.everyone.filter((seat) => !isOwn(seat) && view.isLive(seat))
   const nearFirst = others.sort((a, b) => Number(view.isRemote(a)) - Number(view.isRemote(b)))
   const ask = async (seat: number) => {
     const epoch = await calls.call(view.peers[seat], 'epoch', null, ANSWER_MS).catch(() => 0)
