@@ -201,6 +201,7 @@ const STAGES = [
   simulationStage('simulate'),
   ...KINDS.map((kind) => simulationStage(kind, `--${kind}`)),
   simulationStage('programs', '--programs'),
+  simulationStage('machines', '--lanes'),
   simulationStage('datacenters', '--datacenters'),
   ...KINDS.map((kind) => simulationStage(`datacenters-${kind}`, '--datacenters', `--${kind}`)),
   ...Object.entries(FUZZED).map(fuzzStage),

@@ -80,6 +80,22 @@ export const SITE_CHANGES = Object.freeze([
 ] as const)
 export type SiteChange = (typeof SITE_CHANGES)[number]
 
+/** Changes and faults of machines with lanes: see `lanes/`. */
+export const LANE_KINDS = Object.freeze([
+  'cores',
+  'fewerCores',
+  'laneKill',
+  'lanePause',
+  'laneWipe',
+  'blockedPorts',
+  'splitPowerCut',
+  'splitDiskFull',
+  'splitCancel',
+  'splitDrain',
+  'splitKeyspace',
+] as const)
+export type LaneKind = (typeof LANE_KINDS)[number]
+
 /** Faults of runs with CQL tables: see `tables/draw-tables.ts`. */
 export type TableFaultKind = 'ambush' | 'clientClocks' | 'stampLead' | 'indexDamage'
 
@@ -88,6 +104,7 @@ export type FaultKind =
   | MemberKind
   | SiteFaultKind
   | SiteChange
+  | LaneKind
   | TableFaultKind
   /** All machines sleep, in runs of their own: see `sleep.test.ts`. */
   | 'sleep'
@@ -146,7 +163,7 @@ export type FaultAction =
   /** `draws` (0 to 1) choose among the members of that moment, and between ways of doing it. */
   | {
       readonly type: 'members'
-      readonly change: MemberKind | SiteChange
+      readonly change: MemberKind | SiteChange | LaneKind
       readonly draws: readonly number[]
     }
 
@@ -186,4 +203,5 @@ export const POWER_KINDS: readonly FaultKind[] = [
   'halfOpen',
   'siteDown',
   'forwarderCrash',
+  'splitPowerCut',
 ]

@@ -4,6 +4,7 @@ import {
   DATACENTER_SEEDS,
   EVERYTHING_SEEDS,
   INDEX_SEEDS,
+  LANE_SEEDS,
   MEMBER_SEEDS,
   PROGRAM_SEEDS,
   PROTOCOL_SEEDS,
@@ -70,6 +71,8 @@ Which runs
                    ${DATACENTER_SEEDS} is added to their seeds
   --programs       runs that mix all kinds of calls on a few keys, judged as programs see them,
                    from ${PROGRAM_SEEDS} on. They have one datacenter
+  --lanes          runs with machines that have several members, under the workloads of the
+                   other kinds in turn, from ${LANE_SEEDS} on. They have one datacenter
   --nodes N        of these seeds, only those whose clusters begin with N nodes, 1 to 7
   --seed N         this seed alone; the same seed and the same code give the same run
   --repro FILE     this plan alone, such as those in test/sim/regressions
@@ -116,8 +119,9 @@ export function parseOptions(argv: readonly string[]): SimulateOptions {
   if (values.workload !== undefined && !Object.hasOwn(WORKLOADS, values.workload)) {
     throw new UsageError(`--workload is one of ${Object.keys(WORKLOADS).join(', ')}`)
   }
-  if (values.programs === true && hasDatacenters(values)) {
-    throw new UsageError('--programs has no runs with datacenters')
+  for (const kind of ['programs', 'lanes'] as const) {
+    if (values[kind] && hasDatacenters(values))
+      throw new UsageError(`--${kind} has no runs with datacenters`)
   }
   const [first, last] = rangeOf(values.seeds, minutes !== undefined)
   const kind = firstSeedOf(values) + (hasDatacenters(values) ? DATACENTER_SEEDS : 0)
@@ -155,6 +159,7 @@ function parse(argv: readonly string[]) {
         protocols: { type: 'boolean' },
         everything: { type: 'boolean' },
         programs: { type: 'boolean' },
+        lanes: { type: 'boolean' },
         tables: { type: 'boolean' },
         indexes: { type: 'boolean' },
         'row-watches': { type: 'boolean' },
@@ -181,6 +186,7 @@ function parse(argv: readonly string[]) {
 /** Where seeds of a kind begin. */
 function firstSeedOf(values: ReturnType<typeof parse>): number {
   const { everything, protocols, workload, transactions, atomic, members } = values
+  if (values.lanes === true) return LANE_SEEDS
   if (values.programs === true) return PROGRAM_SEEDS
   if (values['row-watches'] === true) return ROW_WATCH_SEEDS
   if (values.indexes === true) return INDEX_SEEDS

@@ -8,6 +8,7 @@ import { drawFaults, NODES_NEEDED } from './draw-faults'
 import { drawOperations } from './draw-operations'
 import { drawClientOptions, drawNodeOptions } from './draw-options'
 import { FAULT_KINDS, type FaultKind, type PlannedFault, POWER_KINDS } from './faults'
+import { type PlannedLanes, withLanes } from './lanes/draw-lanes'
 import { makeMembersPlan } from './members/draw-members'
 import { withPrograms } from './programs/draw-programs'
 import { withEverything } from './protocols/draw-everything'
@@ -95,6 +96,8 @@ export interface Plan {
   readonly racks?: number
   /** Absent: the cluster has one datacenter, and no keyspaces. */
   readonly sites?: PlannedSites
+  /** Absent: each machine has one member. */
+  readonly lanes?: PlannedLanes
   /**
    * Where members change: the founder that holds the feature level at 0, until it is restarted or
    * has left. Absent: the cluster is founded at the latest level.
@@ -176,6 +179,9 @@ export const ROW_WATCH_SEEDS: number = 90_000_000_000
 /** Added to a seed of any kind, this gives a run of that kind with datacenters and keyspaces. */
 export const DATACENTER_SEEDS: number = 100_000_000_000
 
+/** Seeds from here on are of runs with lanes. Their workloads take turns. */
+export const LANE_SEEDS: number = 200_000_000_000
+
 /** The share of runs in which thresholds and shortcuts are drawn. */
 const TUNED_SHARE = 0.7
 
@@ -189,6 +195,7 @@ export function hasWorkload({ workloads }: Plan, name: string): boolean {
 }
 
 function makePlanOfKind(seed: number): Plan {
+  if (seed >= LANE_SEEDS) return makePlanWithLanes(seed)
   if (seed >= DATACENTER_SEEDS) return makePlanWithDatacenters(seed)
   if (seed >= ROW_WATCH_SEEDS) return withTableWatches(makeBasePlan(seed, seed % 3 === 2))
   if (seed >= INDEX_SEEDS) return withIndexes(makeBasePlan(seed, seed % 3 === 2))
@@ -203,6 +210,20 @@ function makePlanOfKind(seed: number): Plan {
     return seed >= TRANSACTION_SEEDS ? withTransactions(plan) : withAtomicCalls(plan)
   }
   return makeBasePlan(seed, seed >= MEMBER_SEEDS)
+}
+
+function makePlanWithLanes(seed: number): Plan {
+  const plan = withLanes(makeBasePlan(seed, true))
+  const others = [
+    withAtomicCalls,
+    withTransactions,
+    withProtocols,
+    withTables,
+    withIndexes,
+    withTableWatches,
+  ]
+  // Four in ten keep the plain calls.
+  return others[seed % 10]?.(plan) ?? plan
 }
 
 function makePlanWithDatacenters(seed: number): Plan {

@@ -21,6 +21,7 @@ import { GOSSIP_BUGS } from './planted/gossip'
 import { HOME_BUGS } from './planted/home'
 import { INDEX_BUGS } from './planted/indexes'
 import { KEYSPACE_BUGS } from './planted/keyspaces'
+import { LANE_BUGS } from './planted/lanes'
 import { LEASE_BUGS } from './planted/leases'
 import { LEVEL_BUGS } from './planted/levels'
 import { MEMBER_BUGS } from './planted/members'
@@ -78,4 +79,5 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...ISOLATION_BUGS,
   ...INDEX_BUGS,
   ...ROW_WATCH_BUGS,
+  ...LANE_BUGS,
 ]

@@ -1,4 +1,4 @@
-import { FAULT_KINDS, MEMBER_KINDS, SITE_CHANGES, SITE_FAULT_KINDS } from './faults'
+import { FAULT_KINDS, LANE_KINDS, MEMBER_KINDS, SITE_CHANGES, SITE_FAULT_KINDS } from './faults'
 import { PROBES } from './probes'
 import type { RunResult } from './run'
 
@@ -131,6 +131,7 @@ export class Summary {
       (this.moods.members ?? 0) > 0 ? MEMBER_KINDS : [],
       SITE_FAULT_KINDS,
       SITE_CHANGES,
+      LANE_KINDS,
     ]
     const hasRun = (kinds: readonly string[]) =>
       kinds === MEMBER_KINDS || kinds.some((kind) => this.fired(kind) > 0)

@@ -30,7 +30,7 @@ export class SimClient {
   ) {
     this.datacenter = plan.sites?.clients[index]
     this.ports = world.clientPorts(clientName(index), this.datacenter)
-    const { contactPoints } = world.cluster
+    const { contactPoints } = world
     const options = { ...plan.client, contactPoints, ports: this.ports }
     this.client = newClient(options, plan.sites, this.datacenter)
     this.conditional = new ConditionalCalls(this.client, recorder, describe)

@@ -1,10 +1,12 @@
 import { KeyedRandom, type Ports } from '@cassiopeia/env'
 import type { SimulatedCluster } from '@cassiopeia/server'
+import type { LaneCluster } from '../../packages/server/test/lanes/lane-cluster'
 import { SiteOperator } from './datacenters/site-operator'
 import { type FaultAction, nodeName, type PlannedFault } from './faults'
 import type { FaultRecord, History } from './history'
 import { isDiskAction, LaidLinkFaults } from './laid-faults'
-import { startFounders } from './members/machines'
+import { LaneOperator } from './lanes/lane-operator'
+import { startFounders, startMachines } from './members/machines'
 import { Operator } from './members/operator'
 import { NodeLives } from './node-lives'
 import type { Plan } from './plan'
@@ -30,21 +32,27 @@ export class World {
     private readonly plan: Plan,
     private readonly history: History,
     readonly cluster: SimulatedCluster,
+    private readonly lanes: LaneCluster | undefined,
   ) {
     this.lives = new NodeLives(cluster, plan.nodes, history, plan.kinds)
     this.links = new LaidLinkFaults(cluster.simulation)
     const { lives, links } = this
     const parts = { plan, cluster, lives, links, history }
     if (plan.sites !== undefined) this.operator = new SiteOperator(parts)
+    else if (lanes !== undefined) this.operator = new LaneOperator(parts, lanes)
     else if (plan.mood === 'members') this.operator = new Operator(parts)
   }
 
   static async start(plan: Plan, history: History): Promise<World> {
-    const cluster = await startFounders(plan)
+    const lanes = plan.lanes && (await startMachines(plan))
+    const cluster = lanes
+      ? (lanes.cluster as unknown as SimulatedCluster)
+      : await startFounders(plan)
     // The choice has a random stream of its own, so it changes nothing else in the run.
     const followsWindows = new KeyedRandom(plan.seed, 'windows').chance(WINDOWS_SHARE)
     for (const { disk } of cluster.simulation.processes) disk.followsWindows = followsWindows
-    const world = new World(plan, history, cluster)
+    const world = new World(plan, history, cluster, lanes)
+    if (plan.lanes?.isSettled) await cluster.run(lanes!.settled(), PREPARE_LIMIT_MS)
     if (world.operator instanceof SiteOperator) {
       await cluster.run(world.operator.prepare(), PREPARE_LIMIT_MS)
     }
@@ -53,6 +61,11 @@ export class World {
 
   get simulation() {
     return this.cluster.simulation
+  }
+
+  /** The addresses that an SDK is given. */
+  get contactPoints(): readonly string[] {
+    return (this.lanes ?? this.cluster).contactPoints
   }
 
   get nowMs(): number {
@@ -179,8 +192,10 @@ export class World {
         return this.operator?.begin(action, forMs) ?? false
       case 'rot':
         return lives.rot(action.node, action.where, action.draws).join(', ') || false
-      default:
-        return lives.stop(action.node, action.type, forMs)
+      default: {
+        const how = action.type
+        return this.nodesHitBy(action).filter((node) => lives.stop(node, how, forMs)).length > 0
+      }
     }
   }
 
@@ -221,10 +236,18 @@ export class World {
       case 'pause':
       case 'kill':
       case 'powerCut':
-        lives.windowEnded(action.node)
+        for (const node of this.nodesHitBy(action)) lives.windowEnded(node)
         break
       default:
     }
+  }
+
+  /** The lanes of a machine lose their power together. */
+  private nodesHitBy({ type, node }: { type: string; node: number }): number[] {
+    const { operator } = this
+    return type === 'powerCut' && operator instanceof LaneOperator
+      ? operator.lanesBeside(node)
+      : [node]
   }
 
   /** Makes a node as slow as the worst fault that lasts. */

@@ -8,6 +8,7 @@ import {
   startNode,
 } from '@cassiopeia/server'
 import { SimulatedCluster as Source } from '../../../packages/server/src/testing/simulated-cluster'
+import { LaneCluster } from '../../../packages/server/test/lanes/lane-cluster'
 import { datacentersOfNodes, type PlannedSites } from '../datacenters/layout'
 import type { Plan } from '../plan'
 
@@ -39,15 +40,27 @@ interface ClusterInside {
 
 /** Starts the cluster of a run. */
 export function startFounders(plan: Plan): Promise<SimulatedCluster> {
-  const { nodes, seed, sites, thresholds } = plan
+  const { nodes, seed, sites } = plan
   const node = plan.mood === 'members' || sites ? foundingOptions(plan) : plan.node
-  const drawn = { drawnAtLeast: sites ? LONG_LINK_MINIMUMS : {}, except: thresholds ?? {} }
-  const tuning = plan.isTuned === true ? drawn : thresholds
+  const tuning = tuningOf(plan)
   if (sites === undefined) return startCluster({ simulated: true, nodes, seed, node, tuning })
   // `startCluster` would copy the options, and give all nodes the same rack.
   const layout = { options: node, datacenters: datacentersOfNodes(sites).slice(0, nodes) }
   const started = Source.startIn(layout, { seed, tuning, virtualTimers: true }, sites.latencyMs)
   return started as unknown as Promise<SimulatedCluster>
+}
+
+/** Starts the cluster of a run with lanes. */
+export function startMachines(plan: Plan): Promise<LaneCluster> {
+  const { seed, node, racks = 1, lanes } = plan
+  const optionsOf = (machine: number) => ({ rack: rackOf(machine, racks) })
+  const options = { cores: lanes!.cores, seed, node, tuning: tuningOf(plan), optionsOf }
+  return LaneCluster.found(options)
+}
+
+function tuningOf({ sites, thresholds, isTuned }: Plan) {
+  const drawn = { drawnAtLeast: sites ? LONG_LINK_MINIMUMS : {}, except: thresholds ?? {} }
+  return isTuned === true ? drawn : thresholds
 }
 
 /** Options that founders are started with where a plan has racks: each of them asks once, in order. */

@@ -94,8 +94,9 @@ export class MapWatch {
   private decided: ClusterMap | undefined
   private isCrowded = false
   private readonly sums = new Map<number, { readonly sum: number; readonly node: string }>()
+  onDecided: ((map: ClusterMap) => void) | undefined
   /** By node id. */
-  private readonly used = new Map<string, ClusterMap>()
+  readonly used = new Map<string, ClusterMap>()
 
   constructor(
     private readonly cluster: SimulatedCluster,
@@ -125,6 +126,7 @@ export class MapWatch {
     const before = this.decided
     if (map.epoch <= (before?.epoch ?? 0)) return
     this.decided = map
+    this.onDecided?.(map)
     if (before?.epoch !== map.epoch - 1 || this.isCrowded) return
     const crowded = crowdedRack(before, map)
     this.isCrowded = crowded !== undefined
@@ -176,6 +178,7 @@ function sumOf(map: ClusterMap): number {
     rest.epoch,
     rest.featureLevel,
     rest.members.map(({ id, address, rack, weight, phase }) => [id, address, rack, weight, phase]),
+    rest.members.map(({ machine, lane, cores }) => [machine, lane, cores]),
     rest.replicationFactor,
     rest.scheme,
     rest.keyspaces?.map((keyspace) => Object.entries(keyspace).sort()),

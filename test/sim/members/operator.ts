@@ -10,6 +10,7 @@ import type { SimulatedCluster } from '@cassiopeia/server'
 import {
   type Direction,
   type FaultAction,
+  type LaneKind,
   type MemberKind,
   nodeName,
   type SiteChange,
@@ -45,7 +46,7 @@ export interface OperatorParts {
 export class Operator implements LifeRules {
   protected readonly machines: Machines
   protected readonly watch: MapWatch
-  private readonly random: KeyedRandom
+  protected readonly random: KeyedRandom
   /** Node ids by index; a wiped node gets another one. */
   protected readonly ids: (string | undefined)[] = []
   /** Ids of those that were told to go. */
@@ -53,11 +54,11 @@ export class Operator implements LifeRules {
   /** What is under way, in words. */
   private readonly tasks = new Set<string>()
   private losses: Promise<unknown> = Promise.resolve()
-  private hasLost = false
+  protected hasLost = false
   /** Changes that have been asked for, and not answered. */
   private asking = 0
   /** The id of the node that was lost last. */
-  private lost = ''
+  protected lost = ''
   protected healed = false
   private taskCount = 0
 
@@ -126,7 +127,7 @@ export class Operator implements LifeRules {
     }
   }
 
-  private isDone(): boolean {
+  protected isDone(): boolean {
     const { lives, cluster } = this.parts
     const { latest } = this.watch
     return (
@@ -157,7 +158,7 @@ export class Operator implements LifeRules {
   }
 
   protected perform(
-    change: MemberKind | SiteChange,
+    change: MemberKind | SiteChange | LaneKind,
     draws: readonly number[],
     forMs: number,
   ): Promise<unknown> {
@@ -186,7 +187,7 @@ export class Operator implements LifeRules {
       case 'longPause':
         return this.pause(draws[0]!, forMs)
       default:
-        throw new Error(`${change} needs a run with datacenters`)
+        throw new Error(`${change} needs a run with datacenters or lanes`)
     }
   }
 
@@ -217,7 +218,7 @@ export class Operator implements LifeRules {
     await this.wish({ add: nodes.map((node) => this.addressOf(node)) }, () => nodes.every(hasShare))
   }
 
-  private async drain(draw: number): Promise<void> {
+  protected async drain(draw: number): Promise<void> {
     const node = this.pick(draw)
     if (node === undefined) return
     // By its id: another node may come to its address before the wish is granted.
@@ -230,7 +231,7 @@ export class Operator implements LifeRules {
   }
 
   /** A node is lost for good, and made up for. */
-  private async lose(change: MemberKind, draws: readonly number[], forMs: number): Promise<void> {
+  protected async lose(change: MemberKind, draws: readonly number[], forMs: number): Promise<void> {
     await this.until(() => this.healed || this.mayLose())
     const node = this.pick(draws[0]!)
     if (this.healed || node === undefined || this.sharing.length < 2) return
@@ -428,7 +429,7 @@ export class Operator implements LifeRules {
   }
 
   /** One of those that have a share of the data. */
-  private pick(draw: number): number | undefined {
+  protected pick(draw: number): number | undefined {
     return this.sharing[Math.floor(draw * this.sharing.length)]
   }
 
@@ -450,7 +451,7 @@ export class Operator implements LifeRules {
   }
 
   /** Ids of those who decide on members; empty while nobody leads them. */
-  private get voters(): readonly string[] {
+  protected get voters(): readonly string[] {
     const { leader } = this
     return leader === undefined ? [] : authorityOf(this.parts.cluster.node(leader)).voters
   }

@@ -4,6 +4,7 @@ import {
   DATACENTER_SEEDS,
   hasWorkload,
   INDEX_SEEDS,
+  LANE_SEEDS,
   MEMBER_SEEDS,
   makePlan,
   type Plan,
@@ -26,6 +27,7 @@ const FIRST_SEEDS = {
   tables: TABLE_SEEDS,
   indexes: INDEX_SEEDS,
   rowWatches: ROW_WATCH_SEEDS,
+  lanes: LANE_SEEDS,
   programs: PROGRAM_SEEDS,
 }
 /** Not the seeds of the swarm. */

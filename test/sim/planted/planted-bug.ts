@@ -19,8 +19,15 @@ export interface ClusterBug extends Planted {
   readonly needs: readonly FaultKind[]
   /** Only clusters that begin with so many nodes can. */
   readonly nodes?: number
-  /** Only such runs can: with atomic operations, transactions, CQL tables, indexes or programs. */
-  readonly kind?: 'atomic' | 'transactions' | 'tables' | 'indexes' | 'rowWatches' | 'programs'
+  /** Only such runs can: with atomic operations, transactions, CQL tables, indexes, and so on. */
+  readonly kind?:
+    | 'atomic'
+    | 'transactions'
+    | 'tables'
+    | 'indexes'
+    | 'rowWatches'
+    | 'programs'
+    | 'lanes'
   /** Only runs with tables that have this workload alone can. */
   readonly tableWorkload?: string
   /** Only runs with datacenters can. If it needs no fault, calm ones count too. */

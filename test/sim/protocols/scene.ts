@@ -84,7 +84,7 @@ export class Scene {
 
   /** A new SDK client. `node` is its first contact point, modulo the number of nodes. */
   async sdk(node: number, options: Partial<ClientOptions> = {}): Promise<CassioClient> {
-    const all = this.world.cluster.contactPoints
+    const all = this.world.contactPoints
     const contactPoints = all.map((_, index) => all[(node + index) % all.length]!)
     const place = { datacenter: this.datacenterOf(node), keyspace: this.keyspace }
     const client = new CassioClient({
