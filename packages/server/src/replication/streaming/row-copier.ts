@@ -205,11 +205,13 @@ function startOfPlain(cells: Buffer, key: Buffer): number {
 /**
  * Returns the holder to copy from. Tasks are spread over the holders, and a task turns to the next
  * holder after each failure. Remote holders are asked only if the holders in this datacenter are
- * all down or have all failed.
+ * all down or have all failed. A lane of this machine comes first, since that needs no network.
  * @returns -1 if no holder is live.
  */
 function sourceOf(view: ClusterView, { partition, row, failures }: RowTask): number {
   const live = row.holders.filter((seat) => view.isLive(seat))
+  const sibling = live.find((seat) => view.isOnOwnMachine(seat))
+  if (sibling !== undefined && failures === 0) return sibling
   const near = live.filter((seat) => !view.isRemote(seat))
   const sources = failures < NEAR_ATTEMPTS * near.length ? near : live
   return sources[(partition + failures) % sources.length] ?? -1
