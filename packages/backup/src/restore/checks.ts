@@ -81,14 +81,14 @@ export function checkLevel(map: { readonly featureLevel?: number }, point: Saved
 }
 
 /**
- * Finds a member whose share of `bytes` exceeds its free space.
+ * Finds a machine whose share of `bytes` exceeds its free space.
  * @returns the error for the user; undefined if all that have reported their space have enough.
  */
 export function lackOfSpace(
-  { members, partitionBits }: Pick<NodeStatus, 'members' | 'partitionBits'>,
+  { members, machines, partitionBits }: Pick<NodeStatus, 'members' | 'machines' | 'partitionBits'>,
   bytes: number,
 ): CassioError | undefined {
-  for (const { address, partitions, load } of members) {
+  for (const { address, partitions, load } of machines ?? members) {
     const needed = (bytes * partitions) / 2 ** partitionBits
     const free = load?.freeBytes ?? Number.POSITIVE_INFINITY
     if (needed <= free) continue

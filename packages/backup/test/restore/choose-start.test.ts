@@ -44,6 +44,8 @@ test('free space: each member needs its share; one that has not reported is pass
   ] as unknown as NodeStatus['members']
   const status = { members, partitionBits: 10 }
   expect(lackOfSpace(status, 4 * GIB)).toBeUndefined()
+  const machines = [{ address: 'two lanes', partitions: 512, load: { freeBytes: GIB } }]
+  expect(lackOfSpace({ ...status, machines } as never, 4 * GIB)?.message).toMatch(/^two lanes/)
   expect(lackOfSpace(status, 8 * GIB)?.message).toBe(
     'small would get 2048 MiB, and its disk has 1024 MiB free',
   )

@@ -11,7 +11,10 @@ import {
 import { type PlanFacts, parseRequest, usesDatacenters } from './plan/plan-input'
 
 export interface FactSources {
-  readonly settings: Pick<NodeSettings, 'moveBytesPerSecondMax' | 'remoteBytesPerSecondMax'>
+  readonly settings: Pick<
+    NodeSettings,
+    'moveBytesPerSecondMax' | 'remoteBytesPerSecondMax' | 'diskReserveBytes'
+  >
   readonly membership: Membership
   readonly loads: MemberLoads
   /** Measures the keyspaces, and returns their sizes by id. Never rejects. */
@@ -50,8 +53,15 @@ export async function gatherFacts(
     loads.refresh(),
   ])
   if (scheme !== undefined) refuseAnswering(answers, requested.lost ?? [])
-  const { moveBytesPerSecondMax: bytesPerSecondMax, remoteBytesPerSecondMax } = settings
+  const {
+    moveBytesPerSecondMax: bytesPerSecondMax,
+    remoteBytesPerSecondMax,
+    diskReserveBytes,
+  } = settings
   const isLive = (seat: number) => membership.view!.isLive(seat)
   const far = isAsked && { ...surveyFacts(answers), remoteBytesPerSecondMax }
-  return { facts: { isLive, load: loads.of, bytesPerSecondMax, keyspaceBytes, ...far }, answers }
+  return {
+    facts: { isLive, load: loads.of, bytesPerSecondMax, diskReserveBytes, keyspaceBytes, ...far },
+    answers,
+  }
 }

@@ -105,6 +105,8 @@ export interface PlanFacts {
   readonly bytesPerSecondMax: number
   /** The rate at which a node may receive data from other datacenters. */
   readonly remoteBytesPerSecondMax?: number
+  /** With less free space than this, a node refuses writes. */
+  readonly diskReserveBytes?: number
   /** The sizes of the keyspaces by their ids. Without them, all count as equally large. */
   readonly keyspaceBytes?: ReadonlyMap<number, number> | undefined
   /** The usual round trip from one datacenter to another; undefined if it was not measured. */

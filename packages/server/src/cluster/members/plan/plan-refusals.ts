@@ -167,7 +167,7 @@ export function refuseFullDisks(
   map: ClusterMap,
   plan: MembersPlan,
   present: MembersPlan | undefined,
-  facts: Pick<PlanFacts, 'load'>,
+  facts: Pick<PlanFacts, 'load' | 'diskReserveBytes'>,
 ): void {
   for (const lanes of machinesOf(map.members).values()) {
     const ids = new Set(lanes.map(({ id }) => id))
@@ -175,11 +175,15 @@ export function refuseFullDisks(
       sum(members.filter(({ id }) => ids.has(id)).map((member) => member.in))
     const incoming = incomingOf(plan)
     const freeBytes = freeBytesOf(lanes, facts)
-    if (freeBytes === undefined || incoming <= freeBytes) continue
+    const hasLanes = lanes.length > 1
+    // All machines may split at once. If that used up their reserves, no replica would take writes.
+    const needed = incoming + (hasLanes && incoming > 0 ? (facts.diskReserveBytes ?? 0) : 0)
+    if (freeBytes === undefined || needed <= freeBytes) continue
     if (present !== undefined && incoming <= incomingOf(present)) continue
     const address = machineAddress(lanes[0]!)
-    const needs = `${address} would need ${sizeText(incoming)} and has ${sizeText(freeBytes)} free`
-    throw refuse(`${needs}: add more nodes, or lower its --weight`)
+    const needs = `${address} would need ${sizeText(needed)} and has ${sizeText(freeBytes)} free`
+    const note = hasLanes ? '. Data that moves between its lanes is stored twice for a while' : ''
+    throw refuse(`${needs}: add more nodes, or lower its --weight${note}`)
   }
 }
 

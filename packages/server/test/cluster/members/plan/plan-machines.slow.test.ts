@@ -162,8 +162,12 @@ describe('plans with machines', () => {
   it('free space: enough for each lane but not for all: refused', () => {
     const map = withCores(makeMap('hij'), 'h', 4)
     const planWith = (freeBytes: number) =>
-      planChange(map, { add: ['h'] }, factsOf(map, { cellBytes: 2 ** 30, freeBytes })).plan
-    expect(() => planWith(2 ** 29)).toThrow('h:1 would need 768.0 MiB and has 512.0 MiB free')
+      planChange(
+        map,
+        { add: ['h'] },
+        { ...factsOf(map, { cellBytes: 2 ** 30, freeBytes }), diskReserveBytes: 2 ** 25 },
+      ).plan
+    expect(() => planWith(2 ** 29)).toThrow('h:1 would need 800.0 MiB and has 512.0 MiB free')
     expect(planWith(2 ** 30).members.every(({ freeThen }) => freeThen === 2 ** 30)).toBe(true)
   })
 })
