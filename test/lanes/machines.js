@@ -16,7 +16,7 @@ const { join } = require('node:path')
 const { setTimeout: sleep } = require('node:timers/promises')
 const { promisify } = require('node:util')
 const { CassioClient } = require('@cassiopeia/client')
-const { machineAddress } = require('@cassiopeia/protocol')
+const { parseAddress } = require('@cassiopeia/protocol')
 
 const CASSIO = [process.execPath, join(__dirname, '../../packages/cli/bin/cassio.js')]
 /** Below the ports that the system gives to outgoing connections. */
@@ -211,7 +211,7 @@ class Machines {
     const client = await until('a client connects', () => this.client())
     const running = this.machines.filter(({ isRunning }) => isRunning)
     const lanesOf = ({ address }, { members }) =>
-      members.filter((member) => machineAddress(member) === address)
+      members.filter((member) => parseAddress(member.address).host === parseAddress(address).host)
     const isWhole = (status) =>
       running.every((machine) => {
         const lanes = lanesOf(machine, status)

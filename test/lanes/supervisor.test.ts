@@ -135,7 +135,7 @@ onLinux('supervisor: members', () => {
     cluster = await startMachines()
     const machine = cluster.machines[2]!
     const client = await cluster.client()
-    const { members } = await client.status()
+    const { members } = client.clusterMap()
     const [first, second] = [0, 1].map((index) => {
       const { host } = parseAddress(machine.address)
       return members.find(({ address, lane }) => address.startsWith(host) && lane === index)!.id
