@@ -11,6 +11,7 @@ import {
   LOCAL_HOST,
   until,
 } from '../integration/world'
+import { Machines } from '../lanes/machines'
 import { byTier } from '../tiers'
 import { oneFile, testWithOneFile } from './one-file'
 
@@ -93,6 +94,18 @@ testWithOneFile('one file: a cluster without Node: verbs, shell, flushes and mer
   expect(stopped).toMatchObject({ code: 0, stderr: expect.stringContaining('stopped 3 nodes') })
   expect(pids.filter(isRunning)).toEqual([])
   expect(await log()).not.toContain('"level":"error"')
+})
+
+testWithOneFile('one file: starts itself as lanes, which end with it', async () => {
+  if (process.platform !== 'linux') return
+  const cluster = new Machines({ count: 1, command: [oneFile] })
+  cleanup.add(() => cluster.stop())
+  const machine = cluster.machines[0]!
+  await machine.restart()
+  await cluster.untilAlive()
+  await cluster.cassio('set', 'key', 'value')
+  expect(machine.lanePids()).toHaveLength(2)
+  await machine.kill()
 })
 
 testWithOneFile('one file: prints its version and the licenses of what it contains', async () => {

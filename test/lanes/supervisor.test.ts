@@ -32,7 +32,7 @@ onLinux('supervisor: one machine', () => {
     machine = cluster.machines[0]!
     await redis(machine, 'SET kept yes')
   })
-  afterAll(() => cluster.stop())
+  afterAll(() => cluster?.stop())
 
   test('one address keeps its lane, and a lane sees that address', async () => {
     const sha = (await redis(machine, 'SCRIPT LOAD "return 7"')).split('\r\n')[1]

@@ -38,8 +38,8 @@ export function divideLimits(given: NodeOptions, count: number): [NodeOptions, N
   const cores = LANE_COUNTS.find((each) => each >= count)!
   const whole = parseNodeOptions({ ...given, lane: { index: 0, cores } })
   const nodesOnMachine = clamp('nodesOnMachine', whole.nodesOnMachine * count)
-  // All lanes flush to one disk, and each of them sees all of its free space.
-  const diskReserveBytes = clamp('diskReserveBytes', whole.diskReserveBytes * count)
+  // All lanes flush to one disk. A given reserve is a threshold for that disk already.
+  const { diskReserveBytes = whole.diskReserveBytes * count } = given
   const first = { ...given, nodesOnMachine, diskReserveBytes }
   for (const name of DIVIDED) first[name] = clamp(name, whole[name] / count)
   for (const name of BUDGETS) if (given[name]) first[name] = clamp(name, given[name] / count)
@@ -53,12 +53,14 @@ export function divideLimits(given: NodeOptions, count: number): [NodeOptions, N
   let problem = ''
   // Lane 0 has the machine's only SQL view. It keeps that budget, unless the lanes would not fit.
   for (const sqlBytes of [whole.sqlBytesMax, 0]) {
-    const extraBytes = Math.ceil(sqlBytes * WITH_GARBAGE)
+    // The other lanes get a share of it, which vector search borrows.
+    const shareBytes = sqlBytes && clamp('sqlBytesMax', sqlBytes / count)
+    const extraBytes = Math.ceil((sqlBytes - shareBytes) * WITH_GARBAGE)
     const bytes = Math.max(1, Math.floor((allBytes - extraBytes) / count))
     const sqlBytesMax = sqlBytes || given.sqlBytesMax
     const pair: [NodeOptions, NodeOptions] = [
       { ...first, totalMemoryBytes: bytes + extraBytes, sqlBytesMax },
-      { ...other, totalMemoryBytes: bytes },
+      { ...other, totalMemoryBytes: bytes, sqlBytesMax: shareBytes || undefined },
     ]
     try {
       for (const options of pair) parseNodeOptions(options)

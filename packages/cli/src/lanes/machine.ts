@@ -1,4 +1,4 @@
-import { readdirSync, rmdirSync } from 'node:fs'
+import { readdirSync, rmdirSync, statSync } from 'node:fs'
 import { type Disk, findProcessors, type Logger, messageOf, NodeUsage } from '@cassiopeia/env'
 import { CassioError, FeatureLevel, laneAddress } from '@cassiopeia/protocol'
 import { type LanePlan, loadLanes, type NodeOptions, parseNodeOptions } from '@cassiopeia/server'
@@ -70,6 +70,7 @@ export class Machine {
     }
     if (!HAS_LANES) throw configError('the data directory has lanes, which need Node.js on Linux')
     machine.limits = divideLimits(given, machine.count)
+    warnOfMounts(given.dataDirectory, logger)
     if (!machine.isMember) machine.recovering = plan.start[1] ?? 0
     if (machine.recovering > 0 && given.recover === true) {
       logger.warn('recover is ignored: lane 0 has lost the record of its earlier use', {
@@ -161,6 +162,20 @@ export class Machine {
       auditLog: auditLog && `${auditLog}.lane-${index}`,
       lane: { index, cores: this.cores, machine: this.plan.machine },
     }
+  }
+}
+
+/** Warns if lane 0 has a folder on a disk of its own, which the other lanes would not use. */
+function warnOfMounts(directory: string, logger: Logger): void {
+  const deviceOf = (path: string) =>
+    statSync(`${directory}/${path}`, { throwIfNoEntry: false })?.dev
+  for (const folder of ['tables', 'commit-log']) {
+    const usual = deviceOf('.')
+    const other = deviceOf(`lanes/1/${folder}`) ?? deviceOf('lanes') ?? usual
+    if ((deviceOf(folder) ?? usual) === usual || other !== usual) continue
+    logger.warn(`only lane 0 uses the disk of ${directory}/${folder}`, {
+      advice: `Mount or link lanes/N/${folder} too, before the lanes get data.`,
+    })
   }
 }
 

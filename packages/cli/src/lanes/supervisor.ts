@@ -33,7 +33,7 @@ import { Spread } from './spread'
 
 export { Machine } from './machine'
 
-/** How often the directories are read while a lane is about to start or to be erased. */
+/** How often the directories are read during the start, and while a lane is about to be erased. */
 const POLL_MS = 1_000
 /** At other times, this finds a directory that an operator has moved away. */
 const IDLE_MS = 60_000
@@ -99,9 +99,9 @@ export class Supervisor implements LaneOwner {
     try {
       while (this.end === undefined) {
         this.hasChanged = false
-        const isComplete = await this.step()
+        const pauseMs = await this.step()
         if (this.hasChanged || this.end !== undefined) continue
-        await this.rest.sleep(isComplete ? IDLE_MS : POLL_MS)
+        await this.rest.sleep(pauseMs)
       }
     } finally {
       this.end ??= { code: ExitCode.fatal }
@@ -138,8 +138,8 @@ export class Supervisor implements LaneOwner {
     return [...this.running.values()].sort((a, b) => a.index - b.index)
   }
 
-  /** Starts the missing lanes, and opens the port. @returns whether nothing is left to do. */
-  private async step(): Promise<boolean> {
+  /** Starts the missing lanes, and opens the port. @returns the pause before the next step. */
+  private async step(): Promise<number> {
     const { machine, running, departed } = this
     // Only directories that are read after lane 0 has formed show its map.
     const first = running.get(0)?.formed && running.get(0)
@@ -149,7 +149,7 @@ export class Supervisor implements LaneOwner {
         this.around.log.logger.warn('the directories of the lanes cannot be read', { error })
       })
     if (machine.lack !== undefined && !this.isSettled) this.end ??= {}
-    if (this.end !== undefined) return false
+    if (this.end !== undefined) return 0
     const { start, join, erase } = machine.plan
     for (const index of departed.keys()) if (!start.includes(index)) departed.delete(index)
     const members = start.filter((index) => !departed.has(index))
@@ -162,7 +162,10 @@ export class Supervisor implements LaneOwner {
     }
     const areFormed = first !== undefined && wanted.every((index) => running.get(index)?.formed)
     if (!this.isSettled) await this.settle(areFormed)
-    return areFormed && departed.size + erase.length === 0
+    if (!this.isSettled || departed.size + erase.length > 0) return POLL_MS
+    const missing = wanted.filter((index) => !running.has(index))
+    const dueMs = Math.min(...missing.map((index) => this.retries.get(index)?.atMs ?? 0))
+    return Math.max(1, Math.min(IDLE_MS, Math.ceil(dueMs - performance.now())))
   }
 
   private async settle(areFormed: boolean): Promise<void> {
@@ -230,9 +233,11 @@ export class Supervisor implements LaneOwner {
     const pauseMs = backoffMs(failures, RESTART_MS_MIN, RESTART_MS_MAX)
     this.retries.set(index, { failures: failures + 1, atMs: performance.now() + pauseMs })
     const { logger } = this.around.log
-    const fields = { lane: index, exitCode: code, reason: error?.message }
-    if (action === 'depart') this.departed.set(index, lane)
-    else if (action === 'restart') logger.warn('a lane has ended, and starts again', fields)
+    const fields = { lane: index, exitCode: code, reason: error?.message ?? lane.left?.reason }
+    if (action === 'depart') {
+      this.departed.set(index, lane)
+      if (lane.formed === undefined) logger.warn('the cluster has refused a lane', fields)
+    } else if (action === 'restart') logger.warn('a lane has ended, and starts again', fields)
     else {
       logger.error('a lane cannot start: the node ends', fields)
       this.end = {

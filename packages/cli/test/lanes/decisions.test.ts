@@ -35,6 +35,13 @@ test("limits: the machine's are divided, and lane 0 keeps the budget of SQL", ()
   })
 })
 
+test('limits: a given disk reserve stays, and all lanes get stores of one size', () => {
+  const given = { ...NODE, totalMemoryBytes: 3 * GIB, diskReserveBytes: 20 * GIB }
+  const [first, other] = divideLimits(given, 4).map(parseNodeOptions)
+  expect(other!.diskReserveBytes).toBe(20 * GIB)
+  expect(other!.memoryBytesMax / first!.memoryBytesMax).toBeCloseTo(1, 1)
+})
+
 test('limits: too little memory, or too few ports: refused', () => {
   expect(() => divideLimits({ ...NODE, totalMemoryBytes: GIB }, 4)).toThrow('small for 4 lanes')
   expect(() => divideLimits({ ...NODE, listen: '127.0.0.1:65533' }, 4)).toThrow('65531')

@@ -254,7 +254,9 @@ export class BucketService {
   private async rest(bytes: number, tookMs: number): Promise<void> {
     const { node } = this.parts
     if (this.stopping.signal.aborted) return
-    const forRateMs = (bytes * 1_000) / node.settings.moveBytesPerSecondMax - tookMs
+    // Only one member moves files at a time, so a lane may use its whole machine's rate.
+    const { moveBytesPerSecondMax, lane } = node.settings
+    const forRateMs = (bytes * 1_000) / (moveBytesPerSecondMax * (lane?.cores ?? 1)) - tookMs
     const forClientsMs = node.coordinator.unanswered > 0 ? Math.min(tookMs, REST_MAX_MS) : 0
     await this.sleeper.sleep(Math.max(forRateMs, forClientsMs))
   }
