@@ -241,6 +241,8 @@ export class LaneOperator extends Operator {
     const { start, join } = this.planOf(at)
     machine.hasSupervisor = cores > 1 || start.length + join.length > 1
     for (const lane of start) this.run(at, lane)
+    const idle = machine.nodes.find((node, lane) => this.memberAt(node) && !start.includes(lane))
+    if (idle !== undefined) this.incident('lane-start', `${nodeName(idle)} is not started`)
   }
 
   private async supervise(): Promise<void> {

@@ -38,7 +38,7 @@ export const LANE_BUGS: readonly PlantedBug[] = [
     name: 'lanes: a lane with data is not started after a restart with fewer cores',
     ...IN_SEEDS,
     needs: ['fewerCores'],
-    rules: ['moves-end'],
+    rules: ['lane-start'],
     plant: () =>
       replaceStatic(starts, 'planLanes', (planLanes) => (cores, stored) => {
         const plan: starts.LanePlan = planLanes(cores, stored)
