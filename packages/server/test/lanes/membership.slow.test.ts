@@ -2,6 +2,8 @@ import { CassioClient } from '@cassiopeia/client'
 import { FeatureLevel, machineOf } from '@cassiopeia/protocol'
 import { deepOnly, deepTest } from '../../../../test/tiers'
 import { votersOf } from '../../src/cluster/topology/voters'
+import { FILES, writeFiles } from '../base/transport/tls-support'
+import { SECRET } from '../cluster/access/support'
 import { LaneCluster } from './lane-cluster'
 
 const KEYS = Array.from({ length: 12 }, (_, index) => `key-${index}`)
@@ -100,6 +102,17 @@ describe('lanes: restarts', () => {
     await expect(run(lanes, lanes.startLane(0, 1, { lane: undefined }))).rejects.toThrow(
       'belongs to lane 1',
     )
+  })
+
+  test("peers check certificates: a lane may show the one with its machine's id", async () => {
+    await using lanes = await LaneCluster.start({ cores: [1, 1], node: { secret: SECRET } })
+    for (const [at, machine] of lanes.machines.entries()) {
+      const names = [`cassio://${lanes.map.clusterId}/${machine.id}`]
+      for (const lane of [0, 1]) await writeFiles(lanes.cluster, lanes.indexOf(at, lane), { names })
+      machine.options = { ...machine.options, ...FILES, tlsPeers: 'certificate' }
+    }
+    await restartAll(lanes, 2)
+    expect(lanes.map.members).toHaveLength(4)
   })
 
   test('a cluster below the feature level: a machine joins as a plain node', async () => {

@@ -76,6 +76,7 @@ export class NodeTls {
   /** Closes connections whose certificates lost their trust. Runs each second and on reloads. */
   endLapsed: (() => void) | undefined
   private isRequiredByMap = false
+  private members: ClusterMap['members'] = []
   private lasting: readonly CertificateInfo[] | undefined
   /** The CAs that the node had when it loaded its current certificate. */
   private earlierCa: TlsMaterial['ca']
@@ -173,7 +174,8 @@ export class NodeTls {
   }
 
   /** Takes the cluster's mode from its map. @returns whether TLS has just become required. */
-  follow({ access }: ClusterMap): boolean {
+  follow({ access, members }: ClusterMap): boolean {
+    this.members = members
     const wasRequired = this.isRequired
     this.isRequiredByMap = access?.tls === 'required'
     if (this.isRequired !== wasRequired) this.ports.logger.info(`TLS is ${this.mode}`, {})
@@ -190,10 +192,16 @@ export class NodeTls {
   ): void {
     if (this.settings.tlsPeers !== 'certificate') return
     const certificate = channel?.certificate
-    const names = [parseAddress(address!).host, `cassio://${clusterId}/${nodeId}`]
+    const names = [parseAddress(address!).host, ...this.urisOf(clusterId!, nodeId!)]
     const problem = certificate === undefined ? 'is missing' : this.trust.problemOf(certificate)
     if (problem === undefined && names.some((name) => certificate!.hasName?.(name))) return
     throw peerCertificateError(address!, problem ?? `is not made out to ${names.join(' or ')}`)
+  }
+
+  /** The URIs that identify a node. Lanes share one file, so their machine's id counts too. */
+  urisOf(clusterId: string, nodeId: string): string[] {
+    const machine = this.members.find(({ id }) => id === nodeId)?.machine
+    return [nodeId, machine ?? []].flat().map((id) => `cassio://${clusterId}/${id}`)
   }
 
   /** Answers the call `knows-ca`: whether this node would accept a peer's next certificate. */

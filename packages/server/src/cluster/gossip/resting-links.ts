@@ -1,5 +1,5 @@
 import { type Ports, tuningOf } from '@cassiopeia/env'
-import { FeatureLevel, featureLevelOf } from '@cassiopeia/protocol'
+import { FeatureLevel, featureLevelOf, machineOf } from '@cassiopeia/protocol'
 import type { ClusterView } from '../topology/cluster-view'
 import { partnersOf } from './partners'
 
@@ -79,7 +79,11 @@ export class RestingLinks {
    * process ends, its partners see its connections close seconds before its heartbeats are missed.
    */
   onUnused(seats: readonly number[]): void {
-    const resting = seats.map((seat) => this.view?.peers[seat]).filter((peer) => peer?.isResting)
-    if (resting.length <= CHECKS_MAX) for (const peer of resting) peer!.wake()
+    const { view } = this
+    const resting = seats.filter((seat) => view?.peers[seat]?.isResting)
+    if (resting.length === 0) return
+    // The lanes of a machine end together, so they count as one check.
+    const machines = new Set(resting.map((seat) => machineOf(view!.memberAt(seat)!)))
+    if (machines.size <= CHECKS_MAX) for (const seat of resting) view!.peers[seat]!.wake()
   }
 }

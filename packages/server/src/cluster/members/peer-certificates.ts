@@ -36,7 +36,7 @@ export class PeerCertificates implements CheckingPeers {
 
   get ownNames(): readonly string[] {
     const { tls, membership, nodeId } = this.parts
-    return [tls.host, `cassio://${membership.view?.map.clusterId ?? ''}/${nodeId}`]
+    return [tls.host, ...tls.urisOf(membership.view?.map.clusterId ?? '', nodeId)]
   }
 
   get certificates(): ReadonlyMap<string, PeerCertificate> {
