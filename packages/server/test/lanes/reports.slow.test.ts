@@ -1,4 +1,5 @@
 import type { SimulatedCluster } from '../../src'
+import type { NodeParts } from '../../src/node/node-parts'
 import { ask } from '../protocols/http/http-client'
 import { LaneCluster } from './lane-cluster'
 
@@ -84,7 +85,7 @@ describe('lanes: reports', () => {
 
   test('problems: both lanes find their disk full: one problem, of the machine', async () => {
     const spies = [0, 1].map((lane) => {
-      const { store } = lanes.node(0, lane).coordinator.shared.local
+      const { store } = Reflect.get(lanes.node(0, lane), 'parts') as NodeParts
       const stats = { ...store.stats(), diskFull: true }
       return jest.spyOn(store, 'stats').mockReturnValue(stats)
     })

@@ -157,8 +157,8 @@ export class Machine {
       const member = view!.memberAt(seat)!
       if (machineOf(member) !== machineOf(view!.memberAt(view!.ownIndex)!)) continue
       const lane = laneAt(member.lane ?? 0)
-      // A lane that has lost its directory is two members. The later one runs, and owes the share.
-      lane.seat = Math.max(seat, lane.seat ?? 0)
+      // A lane that has lost its directory is two members. Either may be the one that runs.
+      if (lane.seat === undefined || view!.isLive(seat)) lane.seat = seat
       lane.isNeeded ||= member.phase !== 'joined'
     }
     return [...lanes.values()]
