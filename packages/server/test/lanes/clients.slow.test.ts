@@ -115,6 +115,13 @@ describe('lanes: SQL and the SDK', () => {
   })
 })
 
+test("lanes: HTTP without a secret: the machine's advertised name is a valid Host", async () => {
+  await using own = await LaneCluster.found({ cores: [2], node: { replicationFactor: 1 } })
+  const statusFor = async (Host: string) =>
+    (await ask(own.cluster, 'GET', '/v1/keys/a', { headers: { Host } })).status
+  expect([await statusFor('1.invalid:9000'), await statusFor('2.invalid:9000')]).toEqual([404, 421])
+})
+
 describe('lanes: CQL', () => {
   afterEach(() => lanes.cluster.close())
 

@@ -5,6 +5,7 @@ import {
   TOKEN_PREFIX,
   whitespaceDifference,
 } from '@cassiopeia/protocol'
+import { ownMachineAddress } from '../../../base/common/options'
 import { type Origin, originOf } from '../../../cluster/access/authorization'
 import type { Login } from '../../../cluster/access/login'
 import type { NodeContext } from '../../../services/keys/node-context'
@@ -40,7 +41,9 @@ export class Logins {
     const { access, settings } = this.node
     // Browsers always send Host. HTTP/1.0 does not require it.
     const { host = settings.advertise } = exchange.request.headers
-    if (!access.hasSecret && host !== settings.advertise) checkHost(host)
+    if (!access.hasSecret && host !== settings.advertise && host !== ownMachineAddress(settings)) {
+      checkHost(host)
+    }
     const login = this.find(exchange)
     if (login === undefined) throw access.refuseCertificate(originIn(exchange)) ?? noToken()
     return login

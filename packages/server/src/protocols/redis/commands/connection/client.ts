@@ -1,4 +1,5 @@
 import { ownRefusal, parseInteger, refusal, shown, syntaxError } from '@cassiopeia/protocol'
+import { ownMachineAddress } from '../../../../base/common/options'
 import { argument, block, many, oneOf, optional, word } from '../../arguments/command-arguments'
 import type { CommandSpec } from '../../command'
 import { OK, type Reply, Verbatim } from '../../protocol/reply'
@@ -120,7 +121,7 @@ function describe(gateway: RespGateway, session: ConnectedClient): string {
   const fields = {
     id,
     addr: remote,
-    laddr: gateway.node.settings.advertise,
+    laddr: ownMachineAddress(gateway.node.settings),
     name,
     age: Math.floor((nowMs - startedMs) / 1000),
     idle: Math.floor((nowMs - receivedMs) / 1000),
