@@ -179,6 +179,15 @@ const upgrade = {
     })),
 }
 
+/** Every feature is tried on real machines of two lanes. */
+const laneFeatures = {
+  name: 'lanes-features',
+  weight: 2,
+  unit: 'rows',
+  count: linesLike(/^passed: /),
+  jobs: () => [{ name: 'all', command: () => ({ args: ['test/deep/lanes/features.js'] }) }],
+}
+
 const STAGES = [
   jestStage('full', {
     weight: 15,
@@ -214,6 +223,7 @@ const STAGES = [
   kubernetes,
   laptops,
   cqlOutside,
+  laneFeatures,
   upgrade,
 ]
 

@@ -25,7 +25,7 @@ const WAIT_MS_MAX = 120_000
 
 /**
  * @typedef {object} MachineOptions
- * @property {number | string} [cores] Default 2.
+ * @property {number | string | null} [cores] Default 2. Null omits the flag, for a release.
  * @property {readonly string[]} [flags] Further flags of `cassio node`. The last of a name wins.
  * @property {string} [secret]
  * @property {Record<string, string>} [environment]
@@ -60,7 +60,13 @@ class Machine {
   start(changes) {
     this.options = { ...this.options, ...changes }
     const { cores, flags = [], command = CASSIO } = this.options
-    const args = ['node', '--data', this.directory, '--cores', String(cores), ...this.clusterFlags]
+    const args = [
+      'node',
+      '--data',
+      this.directory,
+      ...(cores === null ? [] : ['--cores', String(cores)]),
+      ...this.clusterFlags,
+    ]
     const child = spawn(command[0], [...command.slice(1), ...args, ...flags], {
       env: environmentOf(this.options),
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],

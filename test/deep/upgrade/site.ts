@@ -4,17 +4,17 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import * as presentSdk from '@cassiopeia/client'
 import { secretAuthorities } from '@cassiopeia/env'
+import { parseAddress } from '@cassiopeia/protocol'
 import { sqlite } from '@cassiopeia/sql'
 import { Client as CqlDriver, types } from 'cassandra-driver'
 import { Redis } from 'ioredis'
 import type { Released } from '../../formats/released'
-import { CASSIO, type Child, type Cluster, cassio, startCassio } from '../../integration/processes'
+import { CASSIO, type Child, cassio, startCassio } from '../../integration/processes'
 import {
   CLIENT_DEADLINES,
   type Cleanup,
   COMMAND_DEADLINES,
   DEADLINE_MS,
-  LOCAL_HOST,
   until,
 } from '../../integration/world'
 
@@ -33,7 +33,11 @@ export function versionIn(checkout: string): Version {
   }
 }
 
-const portOf = (address: string) => Number(address.split(':')[1])
+interface Cluster {
+  readonly addresses: string[]
+  readonly secret: string | undefined
+  readonly nodes: readonly { readonly address: string; readonly isRunning: boolean }[]
+}
 
 /** A cluster with a secret, as the programs of one version reach it in each protocol, with TLS. */
 export class Site {
@@ -46,7 +50,7 @@ export class Site {
     readonly cluster: Cluster,
     readonly version: Version,
     readonly cleanup: Cleanup,
-    private readonly ca: string,
+    readonly ca: string,
   ) {
     this.client = this.newClient({ secret: cluster.secret! })
     this.redisClients = cluster.nodes.map((_, index) => {
@@ -76,8 +80,8 @@ export class Site {
   }
 
   redisOptions(node: number): { host: string; port: number; password: string; tls: object } {
-    const port = portOf(this.cluster.addresses[node]!)
-    return { host: LOCAL_HOST, port, password: this.cluster.secret!, tls: { ca: this.ca } }
+    const { host, port } = parseAddress(this.cluster.addresses[node]!)
+    return { host, port, password: this.cluster.secret!, tls: { ca: this.ca } }
   }
 
   /** Returns the connections to the nodes by turns, as a load balancer would. */
@@ -109,8 +113,10 @@ export class Site {
     const driver = new CqlDriver({
       contactPoints,
       localDataCenter,
+      // The driver dials peers at this port.
+      protocolOptions: { port: parseAddress(contactPoints[0]!).port },
       credentials: { username: 'default', password: this.cluster.secret! },
-      sslOptions: { ca: this.ca, host: LOCAL_HOST },
+      sslOptions: { ca: this.ca },
       socketOptions: { connectTimeout: DEADLINE_MS, readTimeout: DEADLINE_MS },
       queryOptions: { prepare: true, consistency: types.consistencies.quorum },
     })
