@@ -14,8 +14,8 @@ import type { NodeContext } from '../keys/node-context'
 import { checkWritable } from '../keys/request-guards'
 import { AwaitedWrites, hasAfter } from './awaited-writes'
 import { SqlFeeds } from './feeds'
-import type { SqlForwarder } from './lanes/sql-forwarder'
-import type { SqlRelay } from './lanes/sql-relay'
+import type { SqlForwarder } from './sql-forwarder'
+import type { SqlRelay } from './sql-relay'
 import {
   NodeView,
   type SqlListener,
@@ -53,7 +53,7 @@ const REQUEST_METHODS = {
  * - `awaited-writes` and `home-changes` make a query outside the home datacenters see the writes
  *   that its option `after` names.
  * - `feeds` carries events to the SDK, and `unsent-output` limits what clients leave unread.
- * - `lanes/` lets all lanes of a machine use the view of lane 0.
+ * - `sql-forwarder` and `sql-relay` let all lanes of a machine use the view of lane 0.
  *
  * Outside the home datacenters, a node with a LOCAL consistency level answers queries from a local
  * view, which follows its own datacenter. Writes get a second view, which follows the home. The
@@ -80,7 +80,7 @@ export class SqlService implements SqlServer {
     calls: PeerCalls,
   ) {
     if ((node.settings.lane?.index ?? 0) > 0) {
-      const loaded = require('./lanes/sql-forwarder') as typeof import('./lanes/sql-forwarder')
+      const loaded = require('./sql-forwarder') as typeof import('./sql-forwarder')
       this.forwarder = new loaded.SqlForwarder(node, calls)
     }
     this.resumable = this.forwarder?.resumable ?? localIds()
@@ -131,7 +131,7 @@ export class SqlService implements SqlServer {
   /** Serves a call of another lane. */
   answerLane(params: unknown, deadlineMs: number): Promise<unknown> {
     if (this.relay === undefined) {
-      const loaded = require('./lanes/sql-relay') as typeof import('./lanes/sql-relay')
+      const loaded = require('./sql-relay') as typeof import('./sql-relay')
       this.relay = new loaded.SqlRelay(this.node, this, this.total)
     }
     return this.relay.answer(params, deadlineMs)

@@ -1,11 +1,11 @@
 import type { Timer } from '@cassiopeia/env'
 import { CassioError, invalid, sumOf } from '@cassiopeia/protocol'
-import { Login } from '../../../cluster/access/login'
-import type { NodeContext } from '../../keys/node-context'
-import { SqlFeeds } from '../feeds'
-import type { SqlListener, SqlRequest, SqlServer } from '../node-view'
-import { type Encoded, type EncodingName, wireErrorOf } from '../thread/messages'
-import { type UnsentTotal, unreadError } from '../unsent-output'
+import { Login } from '../../cluster/access/login'
+import type { NodeContext } from '../keys/node-context'
+import { SqlFeeds } from './feeds'
+import type { SqlListener, SqlRequest, SqlServer } from './node-view'
+import { type Encoded, type EncodingName, wireErrorOf } from './thread/messages'
+import { type UnsentTotal, unreadError } from './unsent-output'
 import {
   CALL_GRACE_MS,
   type ForwardedRequest,

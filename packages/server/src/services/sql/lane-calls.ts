@@ -6,10 +6,10 @@
  * fails, events may be lost, so all its subscriptions end.
  */
 import type { SqlChangesParams, SqlFeedTarget, WireError } from '@cassiopeia/protocol'
-import type { ForwardedLogin } from '../../../cluster/access/login'
-import type { SqlRequest } from '../node-view'
-import type { Resumable } from '../resumable'
-import type { Encoded, RequestMethod, SubscribeMethod } from '../thread/messages'
+import type { ForwardedLogin } from '../../cluster/access/login'
+import type { SqlRequest } from './node-view'
+import type { Resumable } from './resumable'
+import type { Encoded, RequestMethod, SubscribeMethod } from './thread/messages'
 
 /** A call lasts this much longer than its request, so that lane 0 can report a timeout's cause. */
 export const CALL_GRACE_MS = 500

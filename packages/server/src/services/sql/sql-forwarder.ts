@@ -1,17 +1,17 @@
 import { sleep } from '@cassiopeia/env'
 import { CassioError, type ErrorCode, errorFromWire, machineOf } from '@cassiopeia/protocol'
-import type { PeerCalls } from '../../../base/transport/peer-calls'
-import type { PeerLink } from '../../../base/transport/peer-link'
-import type { NodeContext } from '../../keys/node-context'
+import type { PeerCalls } from '../../base/transport/peer-calls'
+import type { PeerLink } from '../../base/transport/peer-link'
+import type { NodeContext } from '../keys/node-context'
 import {
   MAY_BE_APPLIED,
   type SqlListener,
   type SqlRequest,
   type SqlServer,
   type SqlStream,
-} from '../node-view'
-import type { Resumable, ResumableIds } from '../resumable'
-import { type Encoded, isWrite, type RequestMethod, type SubscribeMethod } from '../thread/messages'
+} from './node-view'
+import type { Resumable, ResumableIds } from './resumable'
+import { type Encoded, isWrite, type RequestMethod, type SubscribeMethod } from './thread/messages'
 import {
   CALL_GRACE_MS,
   type ForwardedRequest,
