@@ -183,7 +183,14 @@ class Trial {
     await machine.kill()
     try {
       await Promise.all(this.writers.map((writer) => writer.untilProgress()))
-      await this.checkStored(false)
+      // A refused login is final only if all contact points refuse it.
+      const running = { ...this.site.cluster, addresses: this.cluster.addresses.slice(0, 2) }
+      const site = await Site.open(
+        { ...running, nodes: running.nodes.slice(0, 2) },
+        PRESENT,
+        this.cleanup,
+      )
+      for (const check of this.stored.values()) await check(site, false)
     } finally {
       machine.start()
       await this.cluster.untilAlive()
