@@ -41,12 +41,12 @@ class Scenario {
 
   private async runCores(): Promise<void> {
     await this.step('1 to 4 cores', () => this.setCores(4))
-    assert.equal(this.failures, 0)
+    await assert.rejects(this.upgrade('cores=1,memory=1Gi'), /lower cores first/)
+    await this.step('4 cores to 1', () => this.setCores(1))
+    await this.step('1 to 2 cores', () => this.setCores(2))
     await this.step('3 to 4 pods', () => this.scale(4))
     await this.step('4 to 3 pods', () => this.scale(3))
     await this.step('a lost volume', () => this.loseVolume())
-    await assert.rejects(this.upgrade('cores=1,memory=1Gi'), /lower cores first/)
-    await this.step('4 cores to 1', () => this.setCores(1))
     assert.deepEqual([this.failures, ...this.kubelet.crashes], [0])
   }
 

@@ -69,7 +69,7 @@ const LINK_ADVICE = 'If the link to another datacenter is cut, wait for it'
  * 5. Pods numbered N or higher hold data: drain them, unless N is below the replication factor. If
  *    the datacenter is leaving, N is 0, and the same change sets its replication factor to 0.
  * 6. Pods numbered N or higher hold no data: scale down, but keep a majority of the Raft voters up.
- * 7. A pod has restarted with other `cores`: add it again, which fits its data to its lanes.
+ * 7. The pods have restarted with other `cores`: add them again, to fit their data to the lanes.
  * 8. The members' datacenter is not the configured one: rename it, if that is still possible.
  *
  * No step depends on an earlier one, so the scaler may be killed, and N may change, at any moment.
@@ -156,7 +156,10 @@ export function nextStep(observation: Observation): Step {
   const switching = wanted.filter(
     (each) => each.role === 'normal' && !each.lacksLanes && !each.followsCores,
   )
-  if (switching.length > 0) {
+  const outdated = wanted.filter((each) => cores !== undefined && each.cores !== cores)
+  // While pods restart, quorums have no replica to spare, so a move would slow requests down.
+  const isRolling = outdated.length > 0 || wanted.some((each) => !each.isAlive || each.lacksLanes)
+  if (switching.length > 0 && !(isRolling && waitOrBlocked === 'wait')) {
     return change(
       { add: ids(switching) },
       `fitting the data of ${podNames(name, switching)} to the cores`,
@@ -171,7 +174,6 @@ export function nextStep(observation: Observation): Step {
   const renaming = rename(current, observation)
   if (renaming !== undefined) return renaming
   if (cluster.isMoving) return { kind: 'wait', text: 'waiting for data to move' }
-  const outdated = wanted.filter((each) => cores !== undefined && each.cores !== cores)
   if (outdated.length > 0) {
     const text = `waiting for ${podNames(name, outdated)} to restart with ${count(cores!, 'core')}`
     return { kind: waitOrBlocked, text }

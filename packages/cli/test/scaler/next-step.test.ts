@@ -227,3 +227,12 @@ test('scaler: the pods do not have the wanted cores: it is not done', () => {
   const step = nextStep({ ...observe(3, 3, '0 1 2', LATE), cores: 4 })
   expect(step).toMatchObject(says('blocked', 'db-2 to restart with 4 cores'))
 })
+
+test.each([
+  [{}, says('wait', 'to restart')],
+  [LATE, change({ add: ['a0'] })],
+])('scaler: only one pod has the new cores, %j: its move waits for a while', (more, step) => {
+  const { cluster, ...rest } = observe(4, 4, '0 1 2', more)
+  const members = [...cluster!.members, ...lanesOf(2, '0 1j')]
+  expect(nextStep({ ...rest, cores: 2, cluster: { ...cluster!, members } })).toMatchObject(step)
+})
