@@ -17,6 +17,7 @@ export interface LaneClusterOptions extends Partial<SimulationOptions> {
   /** For each founding machine. With 1 it is a plain node. */
   readonly cores: readonly number[]
   readonly node?: Partial<NodeOptions>
+  readonly hostOf?: (machine: number) => string
   /** Further options by machine, such as its rack. */
   readonly optionsOf?: (machine: number) => Partial<NodeOptions>
 }
@@ -62,7 +63,7 @@ export class LaneCluster {
 
   /** Starts nothing. */
   constructor(private readonly options: LaneClusterOptions) {
-    const { cores, node = {}, optionsOf: _, ...world } = options
+    const { cores, node = {}, optionsOf: _, hostOf, ...world } = options
     const layout = { options: node, datacenters: [] }
     this.cluster = Reflect.construct(SimulatedCluster, [
       layout,
@@ -70,7 +71,7 @@ export class LaneCluster {
       0,
     ])
     this.inside = this.cluster as unknown as ClusterInside
-    const members = cores.map((_, machine) => addressOf(machine))
+    const members = cores.map((_, machine) => addressOf(machine, hostOf))
     for (const each of cores) this.addMachine(each, { members })
     const { fabric } = this.inside.simulation
     const dial = fabric.dial.bind(fabric)
@@ -132,7 +133,7 @@ export class LaneCluster {
   addMachine(cores: number, given: Partial<NodeOptions> = { join: this.contactPoints }): number {
     const machine = this.machines.length
     const options = { ...given, ...this.options.optionsOf?.(machine) }
-    const address = addressOf(machine)
+    const address = addressOf(machine, this.options.hostOf)
     this.machines.push({ address, cores, hasSupervisor: cores > 1, nodes: [], options, passed: 0 })
     this.indexOf(machine)
     return machine
@@ -273,8 +274,8 @@ export class LaneCluster {
   }
 }
 
-function addressOf(machine: number): string {
-  return `${machine + 1}.invalid:9000`
+function addressOf(machine: number, hostOf = (at: number) => `${at + 1}.invalid`): string {
+  return `${hostOf(machine)}:9000`
 }
 
 function shareSpace(disks: readonly SimProcess['disk'][]): void {
