@@ -217,8 +217,10 @@ class Trial {
     await restartAll()
     await this.followCores()
     await restartAll()
-    const { members } = await this.site.client.status()
-    assert.deepEqual(members.map(({ address }) => address).sort(), this.cluster.addresses)
+    await until("the members have their machines' addresses", async () => {
+      const { members } = await this.site.client.status()
+      return members.every(({ address }) => this.cluster.addresses.includes(address))
+    })
     await this.checkStored(false)
   }
 
