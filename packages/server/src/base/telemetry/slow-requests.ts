@@ -57,7 +57,8 @@ export class SlowRequests {
     const isCut = name === undefined && key !== undefined && key.length > KEY_BYTES_SHOWN
     this.lines.warn('slow request', {
       verb,
-      level,
+      // `level` is the log's own field.
+      consistency: level,
       outcome,
       ms: Math.round(tookMs),
       ...(keyspaceId !== 0 && { keyspaceId }),
