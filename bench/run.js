@@ -17,6 +17,7 @@ const BENCHMARKS = {
   collections: { about: 'commands on up to ten million elements; a queue after many jobs' },
   compare: { about: 'nodes beside Redis, etcd and Cassandra', printsHelp: true },
   convergence: { about: 'how fast a node catches up, by hints and by repair' },
+  cores: { about: 'what 2, 4 and 8 lanes on each machine gain, measured and calculated' },
   cuts: { about: 'how long a backup holds writes, and the cost of reading its cut' },
   datacenters: { about: 'levels, traffic and the time to fill a datacenter, over a delayed link' },
   'disk-space': { about: 'JSON and a time series on disk, and what compression costs' },

@@ -1,0 +1,103 @@
+/** Starts three machines with lanes, and the processes that call them. */
+// @ts-check
+const { fork } = require('node:child_process')
+const { once } = require('node:events')
+const { readFileSync } = require('node:fs')
+const { setTimeout: sleep } = require('node:timers/promises')
+const { CassioClient } = require('@cassiopeia/client')
+const { NodeProcess } = require('../../common/node-process')
+const { stop } = require('../../common/processes')
+
+const MACHINES = 3
+const SPLIT_MAX_MS = 300_000
+/** A lane that waits for a core must not count as slow or down, or reads would be sent twice. */
+const PATIENCE = [
+  ...['--hedge-min-ms', '5000', '--hedge-max-ms', '5000', '--resp-timeout-ms', '60000'],
+  ...['--gossip-interval-ms', '1000', '--ping-interval-ms', '10000', '--silence-max-ms', '60000'],
+  ...['--handshake-timeout-ms', '60000', '--anti-entropy', 'false', '--slow-request-ms', '0'],
+]
+
+/** @typedef {{ pids: number[], call: (work: string, calls: number) => Promise<unknown> }} Machines */
+
+/** @type {(pid: number, file: string) => string} */
+const ofMainThread = (pid, file) => readFileSync(`/proc/${pid}/task/${pid}/${file}`, 'latin1')
+
+/** Returns the processor time and the write calls of an event loop. @param {number} pid */
+function usageOf(pid) {
+  return {
+    micros: Number.parseInt(ofMainThread(pid, 'schedstat'), 10) / 1_000,
+    writes: Number(/^syscw: (\d+)/m.exec(ofMainThread(pid, 'io'))?.[1]),
+  }
+}
+
+/** Returns the processes of a node's lanes, or its own. @param {number} pid */
+function lanesOf(pid) {
+  const children = ofMainThread(pid, 'children').match(/\d+/g)?.map(Number) ?? []
+  const lanes = children.filter((id) => ofMainThread(id, 'comm') === ofMainThread(pid, 'comm'))
+  return lanes.length > 0 ? lanes : [pid]
+}
+
+/**
+ * Waits until every lane has its share, and creates the table.
+ * @param {string[]} contactPoints
+ * @param {number} cores
+ * @returns {Promise<string[]>} The addresses of the lanes.
+ */
+async function prepare(contactPoints, cores) {
+  const client = new CassioClient({ contactPoints, timeoutMs: 60_000 })
+  try {
+    await client.connect()
+    for (const endMs = performance.now() + SPLIT_MAX_MS; performance.now() < endMs; ) {
+      await sleep(500)
+      const [{ members }, { move }] = [await client.status(), await client.members()]
+      if (move || members.filter(({ phase }) => !phase).length < MACHINES * cores) continue
+      const replication = `{'class': 'SimpleStrategy', 'replication_factor': ${MACHINES}}`
+      await client.cql.execute(`CREATE KEYSPACE bench WITH replication = ${replication}`)
+      await client.cql.execute('CREATE TABLE bench.pairs (k text PRIMARY KEY, v text)')
+      return members.map(({ address }) => address)
+    }
+    throw new Error(`the lanes had no shares after ${SPLIT_MAX_MS / 1_000} s`)
+  } finally {
+    await client.disconnect()
+  }
+}
+
+/**
+ * @param {{ cores: number, callers: number, repository: string }} options
+ * @param {(machines: Machines) => Promise<void>} use
+ */
+function withMachines({ cores, callers, repository }, use) {
+  // These addresses are this process's own, so the ports above a machine's port are free too.
+  const network = `127.${1 + ((process.pid >> 8) % 250)}.${process.pid % 256}`
+  const hosts = Array.from({ length: MACHINES }, (_, at) => `${network}.${at + 1}`)
+  const flags = [
+    ...['--cores', `${cores}`, '--spread', 'connections', '--found-immediately'],
+    ...['--total-memory-bytes', `${2 * cores}GiB`, '--partition-bits', '10', ...PATIENCE],
+  ]
+  const options = { hosts, flags, repository }
+  return NodeProcess.use(MACHINES, options, async (/** @type {any[]} */ nodes) => {
+    await Promise.all(nodes.map((node) => node.start()))
+    const machines = nodes.map(({ address }) => address)
+    const lanes = await prepare(machines, cores)
+    const children = Array.from({ length: callers }, (_, caller) =>
+      fork(require.resolve('./works'), [JSON.stringify({ machines, lanes, caller, callers })]),
+    )
+    /** @type {Machines['call']} */
+    const call = (work, calls) =>
+      Promise.all(
+        children.map(async (child) => {
+          child.send({ work, calls: calls / callers })
+          const [{ failure }] = await once(child, 'message')
+          if (failure !== undefined) throw new Error(`${work} has failed: ${failure}`)
+        }),
+      )
+    try {
+      await use({ pids: nodes.flatMap(({ child }) => lanesOf(child.pid)), call })
+    } finally {
+      await Promise.all(children.map((child) => stop(child)))
+      await Promise.all(nodes.map((node) => node.stop()))
+    }
+  })
+}
+
+module.exports = { MACHINES, usageOf, withMachines }
