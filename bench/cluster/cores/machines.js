@@ -5,6 +5,7 @@ const { once } = require('node:events')
 const { readFileSync } = require('node:fs')
 const { setTimeout: sleep } = require('node:timers/promises')
 const { CassioClient } = require('@cassiopeia/client')
+const { threadMicros } = require('../../common/cpu-time')
 const { NodeProcess } = require('../../common/node-process')
 const { stop } = require('../../common/processes')
 
@@ -27,6 +28,19 @@ function usageOf(pid) {
   return {
     micros: Number.parseInt(ofMainThread(pid, 'schedstat'), 10) / 1_000,
     writes: Number(/^syscw: (\d+)/m.exec(ofMainThread(pid, 'io'))?.[1]),
+  }
+}
+
+/**
+ * Waits up to 10 s while the lanes fill a core without calls. Their compilers have a low priority,
+ * and so fall behind where lanes share cores.
+ * @param {number[]} pids
+ */
+async function untilCompiled(pids) {
+  for (let step = 0; step < 20; step++) {
+    const before = threadMicros(pids)
+    await sleep(500)
+    if (threadMicros(pids) - before < 500_000) return
   }
 }
 
@@ -100,4 +114,4 @@ function withMachines({ cores, callers, repository }, use) {
   })
 }
 
-module.exports = { MACHINES, usageOf, withMachines }
+module.exports = { MACHINES, untilCompiled, usageOf, withMachines }

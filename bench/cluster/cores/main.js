@@ -18,7 +18,7 @@ const { number, spreadText, table } = require('../../common/markdown')
 const { fail, machineLine, printReport, readFlags } = require('../../common/report')
 const { spreadOf } = require('../../common/spread')
 const { throttle } = require('../../requests/overload/throttle')
-const { MACHINES, usageOf, withMachines } = require('./machines')
+const { MACHINES, untilCompiled, usageOf, withMachines } = require('./machines')
 const { CLIENTS, WORKS } = require('./works')
 
 /** @type {Record<string, any>} */
@@ -88,7 +88,10 @@ async function main() {
       for (const [work, { callsPerLane }] of works) {
         console.error(`--cores ${cores}: ${work}`)
         const calls = callers * Math.ceil((callsPerLane * cores * flags.scale) / callers)
-        await machines.call(work, WARM_UP_ROUNDS * calls)
+        for (let round = 0; round < WARM_UP_ROUNDS; round++) {
+          await machines.call(work, calls)
+          await untilCompiled(machines.pids)
+        }
         const rounds = []
         while (rounds.length < flags.rounds) rounds.push(await measure(machines, work, calls))
         results.push({ work, cores, rounds })
