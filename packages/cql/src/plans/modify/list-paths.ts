@@ -1,3 +1,4 @@
+// biome-ignore lint/style/noRestrictedImports: a hash reaches nothing outside.
 import { createHash, type Hash } from 'node:crypto'
 import type { Entry, RowWrite } from '../../rows'
 import type { UniqueSource } from '../../terms'

@@ -4,6 +4,13 @@ import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { PeerLink } from '../../base/transport/peer-link'
 import type { NodeContext } from '../keys/node-context'
 import {
+  CALL_GRACE_MS,
+  type ForwardedRequest,
+  type LaneCall,
+  type PollAnswer,
+  type Reply,
+} from './lane-calls'
+import {
   MAY_BE_APPLIED,
   type SqlListener,
   type SqlRequest,
@@ -12,13 +19,6 @@ import {
 } from './node-view'
 import type { Resumable, ResumableIds } from './resumable'
 import { type Encoded, isWrite, type RequestMethod, type SubscribeMethod } from './thread/messages'
-import {
-  CALL_GRACE_MS,
-  type ForwardedRequest,
-  type LaneCall,
-  type PollAnswer,
-  type Reply,
-} from './lane-calls'
 
 /** Lane 0 answers a poll after this time even without events. */
 const POLL_MS = 2_000

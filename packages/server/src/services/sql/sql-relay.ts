@@ -3,9 +3,6 @@ import { CassioError, invalid, sumOf } from '@cassiopeia/protocol'
 import { Login } from '../../cluster/access/login'
 import type { NodeContext } from '../keys/node-context'
 import { SqlFeeds } from './feeds'
-import type { SqlListener, SqlRequest, SqlServer } from './node-view'
-import { type Encoded, type EncodingName, wireErrorOf } from './thread/messages'
-import { type UnsentTotal, unreadError } from './unsent-output'
 import {
   CALL_GRACE_MS,
   type ForwardedRequest,
@@ -13,6 +10,9 @@ import {
   type PollAnswer,
   type Reply,
 } from './lane-calls'
+import type { SqlListener, SqlRequest, SqlServer } from './node-view'
+import { type Encoded, type EncodingName, wireErrorOf } from './thread/messages'
+import { type UnsentTotal, unreadError } from './unsent-output'
 
 /** A larger reply would delay the other requests between the two lanes. */
 const PIECE_BYTES = 1024 * 1024

@@ -14,8 +14,6 @@ import type { NodeContext } from '../keys/node-context'
 import { checkWritable } from '../keys/request-guards'
 import { AwaitedWrites, hasAfter } from './awaited-writes'
 import { SqlFeeds } from './feeds'
-import type { SqlForwarder } from './sql-forwarder'
-import type { SqlRelay } from './sql-relay'
 import {
   NodeView,
   type SqlListener,
@@ -25,6 +23,8 @@ import {
 } from './node-view'
 import { localIds, type ResumableIds } from './resumable'
 import { checkReads, checkSchemaChange } from './sql-access'
+import type { SqlForwarder } from './sql-forwarder'
+import type { SqlRelay } from './sql-relay'
 import { type Encoded, isWrite, type RequestMethod, type SubscribeMethod } from './thread/messages'
 import { UnsentOutput, type UnsentTotal } from './unsent-output'
 

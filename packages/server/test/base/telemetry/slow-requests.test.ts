@@ -39,7 +39,12 @@ describe('slow requests', () => {
       const shown = name.slice(0, 120)
       const [line, ...others] = linesOf(cluster)
       expect(others).toEqual([])
-      expect(line).toMatchObject({ verb: 'read', consistency: 'QUORUM', outcome: 'ok', key: `${shown}…` })
+      expect(line).toMatchObject({
+        verb: 'read',
+        consistency: 'QUORUM',
+        outcome: 'ok',
+        key: `${shown}…`,
+      })
       expect(line!.ms).toBeGreaterThanOrEqual(20)
 
       const all = (await ask('SLOWLOG', 'GET', '-1')) as unknown[][]
