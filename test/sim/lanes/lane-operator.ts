@@ -35,7 +35,7 @@ export class LaneOperator extends Operator {
     const at = this.machineOf(node)
     const machine = this.lanes.machines[at]!
     const lane = machine.nodes.indexOf(node)
-    machine.id = this.planOf(at).machine ?? (lane > 0 ? machine.id : undefined)
+    machine.id = this.planOf(at).machine
     if (lane === 0 && this.ids[node] === undefined) {
       machine.options = { ...machine.options, members: undefined, join: this.lanes.contactPoints }
     }
@@ -238,6 +238,7 @@ export class LaneOperator extends Operator {
     this.note(`${machine.address} restarts with ${cores} cores`)
     for (const node of machine.nodes.flat()) this.parts.lives.bury(node)
     machine.cores = cores
+    machine.id = undefined
     const { start, join } = this.planOf(at)
     machine.hasSupervisor = cores > 1 || start.length + join.length > 1
     for (const lane of start) this.run(at, lane)
@@ -290,12 +291,12 @@ export class LaneOperator extends Operator {
   }
 
   private planOf(at: number): LanePlan {
-    const { cores, nodes } = this.lanes.machines[at]!
+    const { cores, nodes, id } = this.lanes.machines[at]!
     const stored = Array.from(nodes, (node) => {
       const nodeId = this.ids[node]
       return nodeId === undefined ? undefined : { nodeId, map: this.watch.used.get(nodeId) }
     })
-    return planLanes(cores, stored)
+    return planLanes(cores, stored, id)
   }
 
   /** Waits until the map has a machine's cores and lanes, or the machine has left. */

@@ -1,19 +1,14 @@
-import { byTier, deepTest } from '../../tiers'
-import { LANE_SEEDS, makePlan } from '../plan'
-import { isSmallPlan } from '../small-plan'
+import { deepTest } from '../../tiers'
+import { LANE_SEEDS } from '../plan'
 import { range, runSwarm } from '../swarm'
 
-function firstSmallSeed(): number {
-  for (let seed = LANE_SEEDS + 9; ; seed += 10) {
-    const plan = makePlan(seed)
-    if (isSmallPlan(plan) && Math.max(...plan.lanes!.cores) === 2) return seed
-  }
-}
+/** Lane 0 loses its directory while lane 1 joins for the first time. */
+const LOST_WHILE_JOINING = 200114337877
 
 deepTest(
   'simulation: machines with lanes keep every promise',
   async () => {
-    const seeds = byTier([firstSmallSeed()], [...range(LANE_SEEDS, LANE_SEEDS + 6)])
+    const seeds = [...range(LANE_SEEDS, LANE_SEEDS + 6), LOST_WHILE_JOINING]
     const { summary, failures } = await runSwarm(seeds)
     expect(failures).toEqual([])
     expect(summary.counter('partitionsJoined')).toBeGreaterThan(0)

@@ -40,8 +40,8 @@ export const LANE_BUGS: readonly PlantedBug[] = [
     needs: ['fewerCores'],
     rules: ['lane-start'],
     plant: () =>
-      replaceStatic(starts, 'planLanes', (planLanes) => (cores, stored) => {
-        const plan: starts.LanePlan = planLanes(cores, stored)
+      replaceStatic(starts, 'planLanes', (planLanes) => (cores, stored, id) => {
+        const plan: starts.LanePlan = planLanes(cores, stored, id)
         return { ...plan, start: plan.start.filter((lane) => lane < cores) }
       }),
   },

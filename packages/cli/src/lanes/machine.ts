@@ -110,7 +110,7 @@ export class Machine {
       this.logger.warn('a lane has left, but its directory is kept', { lane, reason, advice })
     }
     const [first] = stored
-    this.plan = planLanes(this.cores, stored)
+    this.plan = planLanes(this.cores, stored, this.plan?.machine)
     this.isMember = first !== undefined && (first.map !== undefined || first.nodeId === undefined)
     this.epoch = stored[this.plan.start[1] ?? 0]?.map?.epoch
     this.storedAddress = first?.map?.members.find(({ id }) => id === first.nodeId)?.address

@@ -137,9 +137,11 @@ export function firstLaneFor(
 /** A new lane takes these from its machine, since `cassio members` may have changed them. */
 function machineFields(map: ClusterMap, who: JoinParams): Partial<ClusterMember> {
   if (who.machine === undefined) return {}
-  const sibling = who.lane
-    ? firstLaneFor(map, who)
-    : map.members.find((each) => each.lane !== undefined && machineOf(each) === who.machine)
+  // The map may still show the machine as the plain node that it was before `--cores`.
+  const isSibling = (each: ClusterMember) =>
+    machineOf(each) === who.machine &&
+    (each.lane !== undefined || each.address === machineAddress(who))
+  const sibling = who.lane ? firstLaneFor(map, who) : map.members.find(isSibling)
   if (sibling === undefined) {
     if (!who.lane) return {}
     throw new CassioError(

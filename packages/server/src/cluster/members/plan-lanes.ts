@@ -33,18 +33,26 @@ export interface LanePlan {
   readonly erase: number[]
   /** The lanes that have left, each with the reason why its data must stay. */
   readonly kept: Map<number, string>
-  /** The machine's id, if a directory has it. */
+  /** The machine's id, if it is known. */
   readonly machine: string | undefined
   /** What the cluster lacks for new lanes, if anything. */
   readonly lack: string | undefined
 }
 
-/** @param stored By lane; undefined for an empty directory. */
-export function planLanes(cores: number, stored: readonly (StoredLane | undefined)[]): LanePlan {
+/**
+ * @param stored By lane; undefined for an empty directory.
+ * @param remembered The machine's id in this supervisor's last plan. A lane may be joining with it,
+ * so a lane 0 that loses its directory meanwhile must not begin another machine.
+ */
+export function planLanes(
+  cores: number,
+  stored: readonly (StoredLane | undefined)[],
+  remembered?: string,
+): LanePlan {
   const map = stored[0]?.map
   const members = stored.map((lane) => lane?.map?.members.find(({ id }) => id === lane.nodeId))
   const known = members.find((member) => member !== undefined)
-  const machine = known && machineOf(known)
+  const machine = known === undefined ? remembered : machineOf(known)
   const listed = (map?.members ?? []).filter((member) => machineOf(member) === machine)
   const lack = map && lackOf(map, known?.datacenter)
   const mayGrow = map !== undefined && lack === undefined && members[0]?.phase !== 'draining'

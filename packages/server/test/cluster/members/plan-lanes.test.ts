@@ -46,3 +46,8 @@ test.each<[string, number, (StoredLane | undefined)[], object]>([
   const usual = { start: [0], join: [], erase: [], kept: [], machine }
   expect({ ...plan, kept: [...plan.kept.keys()] }).toEqual({ ...usual, ...expected })
 })
+
+test('lanes to run: lane 0 is lost while lane 1 joins: the machine keeps its id', () => {
+  expect(planLanes(2, [undefined, one()], machine).machine).toBe(machine)
+  expect(planLanes(2, [zero(before)], 'a former id').machine).toBe(machine)
+})
