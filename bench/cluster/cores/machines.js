@@ -64,7 +64,8 @@ async function prepare(contactPoints, cores) {
     for (const endMs = performance.now() + SPLIT_MAX_MS; performance.now() < endMs; ) {
       await sleep(500)
       const [{ members }, { move }] = [await client.status(), await client.members()]
-      if (move || members.filter(({ phase }) => !phase).length < MACHINES * cores) continue
+      if (move || members.filter(({ role }) => role === 'normal').length < MACHINES * cores)
+        continue
       const replication = `{'class': 'SimpleStrategy', 'replication_factor': ${MACHINES}}`
       await client.cql.execute(`CREATE KEYSPACE bench WITH replication = ${replication}`)
       await client.cql.execute('CREATE TABLE bench.pairs (k text PRIMARY KEY, v text)')
