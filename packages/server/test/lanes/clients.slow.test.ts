@@ -76,6 +76,27 @@ describe('lanes: SQL and the SDK', () => {
     }
   })
 
+  test('a user is removed while its write waits in lane 0: the write is refused', async () => {
+    const grants = ['read sql/', 'write sql/'].map(grantOf)
+    await send('POST /v1/users', { name: 'ann', password: PASSWORD, grants })
+    const client = await connect('1.invalid:9002')
+    const { ask: proceed } = NodeView.prototype
+    let asked: Promise<unknown> | undefined
+    jest.spyOn(NodeView.prototype, 'ask').mockImplementationOnce(async function (
+      this: NodeView,
+      ...args
+    ) {
+      await client.access.removeUser('ann')
+      await lanes.cluster.simulation.sleep(100)
+      const answer = proceed.apply(this, args)
+      asked = answer
+      return answer
+    })
+    await send('POST /v1/transactions', 'INSERT INTO items (id) VALUES (9)', basic('ann'))
+    await expect(asked).rejects.toMatchObject({ code: 'CASSIO_FORBIDDEN', applied: 'none' })
+    await run(client.disconnect())
+  })
+
   test('lane 0 dies in a write: the outcome is unknown, the SDK moves, and HTTP waits', async () => {
     const { cluster } = lanes
     const client = await connect('1.invalid:9002')

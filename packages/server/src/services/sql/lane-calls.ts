@@ -21,9 +21,9 @@ export interface ForwardedRequest extends Pick<SqlRequest, 'params' | 'form' | '
 type Target = Required<SqlFeedTarget>
 
 export type LaneCall =
-  | ({ readonly do: 'ask'; readonly method: RequestMethod } & ForwardedRequest)
+  | ({ readonly do: 'ask'; readonly method: RequestMethod } & ForwardedRequest & Target)
   | ({ readonly do: 'follow'; readonly method: SubscribeMethod } & ForwardedRequest & Target)
-  /** The permissions of a subscriber have changed. */
+  /** The permissions of a subscriber, or of a request in progress, have changed. */
   | ({ readonly do: 'recheck'; readonly login: ForwardedLogin } & Target)
   | ({ readonly do: 'unfollow' } & SqlFeedTarget)
   | ({ readonly do: 'poll' } & SqlChangesParams)

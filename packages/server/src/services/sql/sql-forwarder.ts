@@ -48,15 +48,26 @@ export class SqlForwarder implements SqlServer {
   }
   private feed: Feed | undefined
   private lastNumber = 0
+  /** Tells this lane's requests from those of other lanes. */
+  private readonly id: string
 
   constructor(
     private readonly node: NodeContext,
     private readonly calls: PeerCalls,
-  ) {}
+  ) {
+    this.id = node.transport.random.bytes(16).toString('hex')
+  }
 
   async ask(method: RequestMethod, request: SqlRequest): Promise<Encoded> {
     await this.untilRestarted(request)
-    return (await this.call({ do: 'ask', method, ...forwarded(request) }, request.deadlineMs)).parts
+    const { login, deadlineMs } = request
+    const target = { feed: this.id, number: ++this.lastNumber }
+    const call = { do: 'ask', method, ...target, ...forwarded(request) } as const
+    // A write needs its permissions until it commits.
+    const unfollow = login.follow(() => {
+      this.call({ do: 'recheck', ...target, login: login.forwarded() }).catch(() => {})
+    })
+    return (await this.call(call, deadlineMs).finally(unfollow)).parts
   }
 
   async follow(

@@ -23,7 +23,7 @@ const REST_MS = 10_000
 export class SqlRelay {
   readonly feeds: SqlFeeds
   private readonly rests = new Map<string, { readonly parts: Encoded; readonly timer: Timer }>()
-  /** The logins of subscribers, by feed and number. */
+  /** The logins of subscribers and of requests in progress, by feed and number. */
   private readonly followed = new Map<string, { readonly login: Login; onChange(): void }>()
 
   constructor(
@@ -50,7 +50,7 @@ export class SqlRelay {
     if (node.isStopping) throw new CassioError('CASSIO_CLOSED', 'the node is stopping')
     switch (call.do) {
       case 'ask': {
-        const answer = await sql.ask(call.method, this.requestOf(call, deadlineMs))
+        const answer = await this.ask(call, deadlineMs)
         if (call.method === 'query' && total.bytes > total.bytesMax) throw unreadError()
         return this.firstPieceOf(sliced(answer, call.form))
       }
@@ -81,6 +81,20 @@ export class SqlRelay {
         return { answer: await sql.resumable.get(call.id) }
       default:
         throw invalid("the call about a lane's SQL is malformed")
+    }
+  }
+
+  private async ask(
+    call: Extract<LaneCall, { readonly do: 'ask' }>,
+    deadlineMs: number,
+  ): Promise<Encoded> {
+    const request = this.requestOf(call, deadlineMs)
+    const key = `${call.feed} ${call.number}`
+    this.followed.set(key, { login: request.login, onChange() {} })
+    try {
+      return await this.sql.ask(call.method, request)
+    } finally {
+      this.followed.delete(key)
     }
   }
 
