@@ -52,7 +52,7 @@ export function planLanes(
   const map = stored[0]?.map
   const members = stored.map((lane) => lane?.map?.members.find(({ id }) => id === lane.nodeId))
   const known = members.find((member) => member !== undefined)
-  const machine = known === undefined ? remembered : machineOf(known)
+  const machine = (members[0] ? undefined : remembered) ?? (known && machineOf(known))
   const listed = (map?.members ?? []).filter((member) => machineOf(member) === machine)
   const lack = map && lackOf(map, known?.datacenter)
   const mayGrow = map !== undefined && lack === undefined && members[0]?.phase !== 'draining'

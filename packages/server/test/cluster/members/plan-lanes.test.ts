@@ -49,5 +49,6 @@ test.each<[string, number, (StoredLane | undefined)[], object]>([
 
 test('lanes to run: lane 0 is lost while lane 1 joins: the machine keeps its id', () => {
   expect(planLanes(2, [undefined, one()], machine).machine).toBe(machine)
+  expect(planLanes(2, [undefined, one(), one(shared)], 'a later id').machine).toBe('a later id')
   expect(planLanes(2, [zero(before)], 'a former id').machine).toBe(machine)
 })

@@ -2,6 +2,7 @@ import { WEIGHT_MAX } from '@cassiopeia/placement'
 import {
   type ClusterMap,
   type ClusterMember,
+  laneAddress,
   type MemberPhase,
   type MembersRequest,
   machineAddress,
@@ -172,14 +173,28 @@ class MembersDraft {
   private share({ lanes, address }: NamedMachine, settings: Partial<ClusterMember>): void {
     const wanted = wantedLanes(this.map, lanes)
     if (wanted.includes(undefined)) {
-      const lane = `lane ${wanted.indexOf(undefined)} of ${address}`
-      throw refuse(`${lane} has not joined yet: try again soon, or look for the cause in its log`)
+      throw refuse(this.whyMissing(address, wanted.indexOf(undefined)))
     }
     const current = currentLanes(this.map, lanes)
     for (const member of lanes) {
       this.setPhase([{ ...member, ...settings }], wanted.includes(member) ? undefined : 'draining')
       if (!current.includes(member)) this.retire(member, current[member.lane ?? 0]!)
     }
+  }
+
+  /** A lane that joined just before lane 0 lost its directory may be part of the former machine. */
+  private whyMissing(address: string, lane: number): string {
+    const name = `lane ${lane} of ${address}`
+    const stray = this.map.members.find(
+      (each) =>
+        each.address === laneAddress(address, lane) &&
+        each.phase === 'joined' &&
+        this.answers(each),
+    )
+    return stray === undefined
+      ? `${name} has not joined yet: try again soon, or look for the cause in its log`
+      : `${name} belongs to the former machine at this address. It joins again after: ` +
+          `cassio members --drain ${stray.id.slice(0, 8)}`
   }
 
   /** Replaces those of the named lanes that have joined again with an empty directory. */

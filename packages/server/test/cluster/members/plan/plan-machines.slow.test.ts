@@ -37,6 +37,16 @@ const H_LANES = ['h:2', 'h:3', 'h:4', 'h:5']
 const FOUR = clusterOf('hijk')
 
 describe('plans with machines', () => {
+  it('replace: a lane has joined the lost machine at the same address: says how to free it', () => {
+    const before = withCores(makeMap('hij'), 'h', 2)
+    const [old, stray] = [at(before, 'h:2').id, at(before, 'h:3').id]
+    const heir = { ...makeMember('z'), address: 'h:2', lane: 0, cores: 2 }
+    const [map, request] = [joined(before, heir), { replace: [{ old, by: heir.id }] }]
+    expect(() => plan(map, request)).toThrow(`--drain ${stray.slice(0, 8)}`)
+    const rejoined = withLane(settle(begin(map, { drain: [stray] })), heir, 1)
+    expect(phases(begin(rejoined, request), 'h')).toBe('share share')
+  })
+
   it('add: more or fewer cores: data moves only between the lanes of a machine', () => {
     const plain = withKeyspace(makeMap('hijkl'), 'cache', { replicationFactor: 1 })
     const ready = withCores(plain, 'hi', 4)
