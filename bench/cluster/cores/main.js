@@ -92,6 +92,8 @@ async function main() {
           await machines.call(work, calls)
           await untilCompiled(machines.pids)
         }
+        // A throttled lane may run code that is still cold.
+        if (share < 1) await measure(machines, work, 2 * calls)
         const rounds = []
         while (rounds.length < flags.rounds) rounds.push(await measure(machines, work, calls))
         results.push({ work, cores, rounds })
