@@ -205,7 +205,7 @@ export class ConnectionPool implements ConnectionOwner {
     )
   }
 
-  /** For the address of a machine with lanes, returns its first lane that is connected. */
+  /** If the address names a machine with lanes, returns its first connected lane. */
   nodeAt(address: string): PoolNode | undefined {
     const node = this.nodes.get(address)
     const member = this.members.find((each) => each.address === address)

@@ -14,7 +14,7 @@ const PASSED_PORT_OFFSET = 1_000
 const POLL_MS = 50
 
 export interface LaneClusterOptions extends Partial<SimulationOptions> {
-  /** For each founding machine. With 1 it is a plain node. */
+  /** The cores of each founding machine. A machine with 1 is a plain node. */
   readonly cores: readonly number[]
   readonly node?: Partial<NodeOptions>
   readonly hostOf?: (machine: number) => string

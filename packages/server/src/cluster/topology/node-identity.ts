@@ -13,7 +13,7 @@ export interface NodeIdentity {
 
 /** The settings with which a node was founded. It refuses to start with different ones. */
 export interface FoundingSettings {
-  /** For a lane, the address of its machine. */
+  /** A lane has the address of its machine here. */
   readonly address: string
   readonly members: readonly string[]
   readonly replicationFactor: number
