@@ -70,11 +70,21 @@ export interface ClockVerdict {
 export class ClockWatch {
   /**
    * Milliseconds by which this node's stamp time is ahead of that of most peers; negative if it is
-   * behind; 0 without reports. Every write needs it, so it is calculated when a report arrives.
+   * behind; 0 without reports.
    */
   aheadMs = 0
   /** Undefined while this node's wall clock is right, as far as the reports show. */
   verdict: ClockVerdict | undefined
+  /**
+   * Whether fewer than half of the peers have reported since the start, or since this node's clock
+   * has jumped. Peers whose clocks were never set do not count.
+   */
+  isAwaiting = false
+  /**
+   * The lower and upper median of all known wall clocks, including this node's, as offsets from
+   * this node's clock. Both are the same if the number of clocks is odd.
+   */
+  private middle = { lowerMs: 0, upperMs: 0 }
   /** The number of other nodes. */
   private others = 0
   /** Whether the wall clock has jumped since the node started. */
@@ -102,7 +112,7 @@ export class ClockWatch {
   expect(peers: number, shared?: SharedClocks): void {
     this.others = Math.max(0, peers)
     this.shared = shared
-    if (shared !== undefined) this.update()
+    this.update()
   }
 
   get hasPeers(): boolean {
@@ -166,22 +176,13 @@ export class ClockWatch {
   }
 
   /**
-   * Whether fewer than half of the peers have reported since the start, or since this node's clock
-   * has jumped. Peers whose clocks were never set do not count.
-   */
-  get isAwaiting(): boolean {
-    const timed = this.withTime().length
-    const unset = this.votes().length - timed
-    return timed < (this.others - unset) / 2
-  }
-
-  /**
    * The highest `Peer.offsetMs` that half of the peers have reached. With this node they are a
    * majority. A peer that has not reported counts as behind, and an unset clock does not count.
    */
   get majorityOffsetMs(): number {
-    const offsets = this.withTime().map(({ offsetMs }) => offsetMs)
-    const silent = Math.max(0, this.others - this.votes().length)
+    const votes = this.votes()
+    const offsets = votes.filter(({ isUnset }) => !isUnset).map(({ offsetMs }) => offsetMs)
+    const silent = Math.max(0, this.others - votes.length)
     const required = Math.ceil((offsets.length + silent) / 2)
     if (required === 0) return Number.POSITIVE_INFINITY
     return offsets.sort((a, b) => b - a)[required - 1] ?? Number.NEGATIVE_INFINITY
@@ -191,7 +192,7 @@ export class ClockWatch {
   isWrong(peer: string): boolean {
     const report = this.peers.get(peer)
     if (report === undefined) return false
-    const { lowerMs, upperMs } = this.middle()
+    const { lowerMs, upperMs } = this.middle
     const limitMs = this.toleranceMs / 2
     const { isUnset, wallAheadMs } = report
     return isUnset || wallAheadMs > upperMs + limitMs || wallAheadMs < lowerMs - limitMs
@@ -224,11 +225,17 @@ export class ClockWatch {
 
   /** Whether a peer's wall clock, given as an offset from ours, is not far above the median. */
   private isRight(wallAheadMs: number): boolean {
-    return wallAheadMs - this.middle().lowerMs <= this.toleranceMs / 2
+    return wallAheadMs - this.middle.lowerMs <= this.toleranceMs / 2
   }
 
+  /** Requests read these results, so their cost must not grow with the number of peers. */
   private update(): void {
-    const ahead = this.withTime().map(({ aheadMs }) => aheadMs)
+    const votes = this.votes()
+    const timed = votes.filter(({ isUnset }) => !isUnset)
+    const unset = votes.length - timed.length
+    this.isAwaiting = timed.length < (this.others - unset) / 2
+    this.middle = this.middleOf(timed)
+    const ahead = timed.map(({ aheadMs }) => aheadMs)
     ahead.sort((a, b) => b - a)
     this.aheadMs = ahead[Math.floor(ahead.length / 2)] ?? 0
     this.verdict = this.judge()
@@ -236,26 +243,18 @@ export class ClockWatch {
 
   private judge(): ClockVerdict | undefined {
     const limitMs = this.toleranceMs / 2
-    const { lowerMs, upperMs } = this.middle()
+    const { lowerMs, upperMs } = this.middle
     if (lowerMs > limitMs) return { aheadMs: -lowerMs, isCertain: true }
     if (upperMs < -limitMs) return { aheadMs: -upperMs, isCertain: true }
     return lowerMs < -limitMs ? { aheadMs: -lowerMs, isCertain: false } : undefined
   }
 
-  /**
-   * Returns the lower and upper median of all known wall clocks, including this node's, as offsets
-   * from this node's clock. Both are the same if the number of clocks is odd.
-   */
-  private middle(): { readonly lowerMs: number; readonly upperMs: number } {
-    const walls = this.withTime().map((peer) => peer.wallAheadMs)
+  private middleOf(timed: readonly Peer[]): ClockWatch['middle'] {
+    const walls = timed.map((peer) => peer.wallAheadMs)
     if (!this.isUnset) walls.push(0)
     walls.sort((a, b) => a - b)
     const lowerMs = walls[Math.floor((walls.length - 1) / 2)] ?? 0
     return { lowerMs, upperMs: walls[Math.floor(walls.length / 2)] ?? 0 }
-  }
-
-  private withTime(): Peer[] {
-    return this.votes().filter(({ isUnset }) => !isUnset)
   }
 
   /** The latest report of each other machine. */

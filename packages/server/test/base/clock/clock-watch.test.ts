@@ -121,6 +121,16 @@ describe('clock watch', () => {
     expect(watch.observe('b', right, clocks(1_000_000))).toBe(right.stampTimeMs)
   })
 
+  test('clock watch: what a request asks: is answered without a pass over the peers', () => {
+    const machines = new Map([['a', 'other']])
+    const watch = new ClockWatch(1, TOLERANCE_MS)
+    watch.expect(1, { own: 'own', machines })
+    watch.observe('a', clocks(1_000_000), clocks(1_000_000))
+    const lookUp = jest.spyOn(machines, 'get')
+    expect([watch.isAwaiting, watch.isWrong('a')]).toEqual([false, false])
+    expect(lookUp).not.toHaveBeenCalled()
+  })
+
   test("clock watch: a peer's clock readings: accepted whole or not at all; older nodes send one", () => {
     expect(parseClocks({ wallMs: 5 })).toEqual({ wallMs: 5, stampTimeMs: 5 })
     expect(parseClocks({ wallMs: 5, stampTimeMs: 9 })).toEqual({ wallMs: 5, stampTimeMs: 9 })
