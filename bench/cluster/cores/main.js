@@ -7,7 +7,7 @@
  *   npm run bench -- cores --cores 1,4 --share 0.05 --only SDK
  *
  * The measured gain compares rates. It needs a core for each lane and each caller process: about 32
- * for 8 lanes. On a smaller server, --share lets each lane run for only that share of the time.
+ * for 8 lanes. On a smaller server, --share holds each lane to that share of a core.
  * The calculated gain compares the busiest event loop's time for a call. It holds if each lane has
  * a core, and neither disk nor network limits the rate. --scale multiplies the number of calls.
  */
@@ -47,7 +47,7 @@ const sumOf = (values) => values.reduce((sum, value) => sum + value, 0)
  * @returns {Promise<Round>}
  */
 async function measure({ pids, call }, work, calls) {
-  const release = throttle(pids, share, { inTurns: true })
+  const release = throttle(pids, share, { countsUsage: true })
   const [before, startMs] = [pids.map((pid) => ({ pid, ...usageOf(pid) })), performance.now()]
   await call(work, calls).finally(release)
   const rate = (1_000 * calls) / (performance.now() - startMs)
@@ -78,7 +78,7 @@ async function main() {
   if (works.length === 0) fail(`--only matches none of: ${Object.keys(WORKS).join(', ')}`)
   const lanes = MACHINES * Math.max(...counts)
   if (share !== 1 && !(share > 0 && share * lanes <= 1)) {
-    fail(`The lanes take turns, so --share must be above 0 and at most 1/${lanes}.`)
+    fail(`All lanes must fit on one core, so --share must be above 0 and at most 1/${lanes}.`)
   }
   const callers = Math.min(CLIENTS, Number(flags.callers))
   /** @type {Result[]} */
@@ -105,7 +105,7 @@ async function main() {
   const notes = [
     `Medians of ${flags.rounds} rounds. µs and writes (system calls) are those of all event loops for a call.`,
   ]
-  if (share < 1) notes.push(`Each lane ran for ${number(100 * share)} % of the time.`)
+  if (share < 1) notes.push(`Each event loop was held to ${number(100 * share)} % of a core.`)
   else if (lanes + callers > availableParallelism()) {
     notes.push(
       `Up to ${lanes} lanes shared ${availableParallelism()} cores, which limits the rates.`,

@@ -2,19 +2,22 @@
  * Lets processes run for only a share of the time, as a CPU limit does. A generator on the same
  * cores can then offer many times what they take.
  */
+const { readFileSync } = require('node:fs')
 const { Worker, isMainThread, workerData } = require('node:worker_threads')
 
 const PERIOD_MS = 20
+const CHECK_EVERY_MS = 5
 
 /**
- * With `inTurns`, one process runs at a time, so each gets its share however few the cores are.
+ * With `countsUsage`, a process is stopped while its event loop has used more than its share of a
+ * core. Waiting for a core or the disk then costs it nothing, so few and many processes get the same.
  * @returns an async function after which the processes run freely again.
  */
-function throttle(pids, share, { inTurns = false } = {}) {
+function throttle(pids, share, { countsUsage = false } = {}) {
   if (share >= 1) return async () => {}
   const isOver = new Int32Array(new SharedArrayBuffer(4))
   // A thread of its own keeps the period while the generator is busy.
-  const worker = new Worker(__filename, { workerData: { pids, share, inTurns, isOver } })
+  const worker = new Worker(__filename, { workerData: { pids, share, countsUsage, isOver } })
   const ended = new Promise((resolve) => worker.once('exit', resolve))
   return async () => {
     Atomics.store(isOver, 0, 1)
@@ -22,22 +25,34 @@ function throttle(pids, share, { inTurns = false } = {}) {
   }
 }
 
-function run({ pids, share, inTurns, isOver }) {
-  const groups = inTurns ? pids.map((pid) => [pid]) : [pids]
-  for (const pid of pids) process.kill(pid, 'SIGSTOP')
+function byTime({ pids, share, isOver }) {
   while (Atomics.load(isOver, 0) === 0) {
-    // One pause ends the period, so the delays of timers do not add up with the number of groups.
-    const endMs = performance.now() + PERIOD_MS
-    for (const group of groups) {
-      for (const pid of group) process.kill(pid, 'SIGCONT')
-      Atomics.wait(isOver, 0, 0, PERIOD_MS * share)
-      for (const pid of group) process.kill(pid, 'SIGSTOP')
+    for (const pid of pids) process.kill(pid, 'SIGSTOP')
+    Atomics.wait(isOver, 0, 0, PERIOD_MS * (1 - share))
+    for (const pid of pids) process.kill(pid, 'SIGCONT')
+    Atomics.wait(isOver, 0, 0, PERIOD_MS * share)
+  }
+}
+
+/** @param {{ pids: number[], share: number, isOver: Int32Array }} settings */
+function byUsage({ pids, share, isOver }) {
+  /** @param {number} pid */
+  const usedMs = (pid) =>
+    Number.parseInt(readFileSync(`/proc/${pid}/schedstat`, 'latin1'), 10) / 1e6
+  const startMs = performance.now()
+  const accounts = pids.map((pid) => ({ pid, beforeMs: usedMs(pid), isStopped: false }))
+  while (Atomics.wait(isOver, 0, 0, CHECK_EVERY_MS) === 'timed-out') {
+    const allowedMs = share * (performance.now() - startMs)
+    for (const account of accounts) {
+      const mustStop = usedMs(account.pid) - account.beforeMs > allowedMs
+      if (mustStop !== account.isStopped)
+        process.kill(account.pid, mustStop ? 'SIGSTOP' : 'SIGCONT')
+      account.isStopped = mustStop
     }
-    Atomics.wait(isOver, 0, 0, inTurns ? endMs - performance.now() : PERIOD_MS * (1 - share))
   }
   for (const pid of pids) process.kill(pid, 'SIGCONT')
 }
 
-if (!isMainThread) run(workerData)
+if (!isMainThread) (workerData.countsUsage ? byUsage : byTime)(workerData)
 
 module.exports = { throttle }
