@@ -3,6 +3,7 @@ const { performance } = require('node:perf_hooks')
 const { setTimeout: sleep } = require('node:timers/promises')
 const { forEachNumber } = require('../../common/cql-nodes')
 const { until } = require('../../cluster/members/cluster')
+const { throttle } = require('../overload/throttle')
 
 const KIB = 1024
 const TWO_KEYS = "redis.call('INCR', KEYS[1]) return redis.call('INCR', KEYS[2])"
@@ -355,6 +356,17 @@ const WORKLOADS = {
     { nodes: 3, callers: 256, flags: ['--rf', '1'], fill: stored(1_000, 100) },
     (client, serial) => client.get(`k${serial % 1_000}`),
   ),
+  'client.write-affinity': {
+    what: 'set of 500 keys; 8 SDK clients, 1,024 at a time, 3 nodes with a tenth of a core each',
+    nodes: 3,
+    async prepare(side) {
+      const clients = await Promise.all(Array.from({ length: 8 }, () => side.sdk()))
+      const anyKey = () => `k${Math.floor(Math.random() * 500)}`
+      const run = loop(1_024, (serial, caller) => clients[caller % 8].set(anyKey(), serial))
+      const pids = [...side.cluster.nodes.values()].map(({ pid }) => pid)
+      return (ms) => run(ms).finally(throttle(pids, 0.1, { countsUsage: true }))
+    },
+  },
   'client.shared-reads': bySdk(
     'transactions that read the same two keys',
     { nodes: 3, callers: 64 },

@@ -645,6 +645,7 @@ export {
   ReplicaRequest,
   Request,
   type Welcome,
+  WRITTEN_CONTENDED,
   WRITTEN_SUPERSEDED,
   WriteMode,
   Written,

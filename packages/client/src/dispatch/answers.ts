@@ -26,6 +26,7 @@ import {
   readUint32,
   stampCounter,
   stampMs,
+  WRITTEN_CONTENDED,
   WRITTEN_SUPERSEDED,
   Written,
   withoutKeyspace,
@@ -131,6 +132,11 @@ export function readAnswer(
       return readResult(buffer.subarray(from, to))
   }
   throw protocolError(`message ${type} of ${to - from} bytes does not answer the request`)
+}
+
+/** Whether a valid answer reports that many of its node's writes conflict. */
+export function isContended(type: number, buffer: Buffer, from: number): boolean {
+  return type === MessageType.WRITTEN && (buffer[from + Written.flags]! & WRITTEN_CONTENDED) !== 0
 }
 
 /**

@@ -33,7 +33,7 @@ import type { CallTrace } from '../tracing/call-trace'
 import { AbortListeners } from './abort-listeners'
 import { Admission } from './admission'
 import { Alarm } from './alarm'
-import { type AnswerShape, readAnswer, readFault } from './answers'
+import { type AnswerShape, isContended, readAnswer, readFault } from './answers'
 import { Attempt, asksForMap, type Binding, Operation, type WaitingFor } from './operation'
 import { barrierRequest, nameOperation, namePredecessor } from './operation-name'
 import { receiptOf, unchain } from './order/chained-writes'
@@ -99,6 +99,9 @@ export interface Submission {
   readonly hold?: Hold | undefined
 }
 
+/** Writes prefer their key's first replica for this long after a node has reported contention. */
+const AFFINITY_MS = 5_000
+
 /**
  * Carries calls to nodes and returns their answers. An `Operation` is the state of one call, and an
  * `Attempt` is one request sent for it.
@@ -126,6 +129,7 @@ export class Dispatcher implements PoolOwner, OrderOwner {
   private readonly flusher: TurnFlusher
   private readonly budget: RetryBudget
   private readonly routesToReplicas: boolean
+  private readonly writesToLeaders: boolean
   private readonly aborts = new AbortListeners<Operation>((operation) => {
     this.fail(operation, abortedError(operation.outcome, operation.signal!))
   })
@@ -137,6 +141,7 @@ export class Dispatcher implements PoolOwner, OrderOwner {
   private datacenters: DatacenterRouting | undefined
   /** When a call last succeeded. */
   private answeredAtMs = Number.NEGATIVE_INFINITY
+  private contendedAtMs = Number.NEGATIVE_INFINITY
   /** Rises with each choice of a node, so that equally good nodes take turns. */
   private turn = 0
   /** `resolve` and `reject` of the promise that `submit` has just created; set by `capture`. */
@@ -153,6 +158,7 @@ export class Dispatcher implements PoolOwner, OrderOwner {
     const tuning = tuningOf(ports)
     this.budget = new RetryBudget(tuning.threshold('client.retry-budget', RETRY_TOKENS, 1))
     this.routesToReplicas = tuning.uses('client.replica-routing')
+    this.writesToLeaders = tuning.uses('client.write-affinity')
     this.pool = new ConnectionPool(settings, ports, this)
     this.routes = new RouteTable(this.pool)
     this.alarm = new Alarm(ports, (operation, nowMs) => this.wake(operation, nowMs))
@@ -415,6 +421,7 @@ export class Dispatcher implements PoolOwner, OrderOwner {
       const answer = readAnswer(operation.shape, operation.key, type, buffer, from, to)
       connection.observeLatency(attempt, nowMs)
       this.answeredAtMs = nowMs
+      if (isContended(type, buffer, from)) this.contendedAtMs = nowMs
       if (operation.key !== undefined) this.admission.observeAnswer(to - from)
       if (operation.follows && (answer as SerialAnswer).early !== undefined) {
         operation.mayBeApplied ||= (answer as SerialAnswer).early === 'unknown'
@@ -553,14 +560,23 @@ export class Dispatcher implements PoolOwner, OrderOwner {
     this.turn = (this.turn + 1) & 0xffff
     const { hash, keyspace } = operation
     const replicas = this.routesToReplicas ? this.routes.nodesFor(hash, keyspace) : []
-    // Nodes forward atomic writes to the key's first live replica, so another choice costs a hop.
-    const leader = replicas.length > 1 && operation.hasLeader ? replicas[0]! : undefined
     const near =
-      leader !== undefined && isFirstRate(leader, operation, nowMs)
-        ? leader
+      replicas.length > 1 && this.prefers(replicas[0]!, operation, nowMs)
+        ? replicas[0]
         : chooseNode(replicas, this.pool.near, operation, this.turn, nowMs)
     if (this.datacenters === undefined) return near
     return this.datacenters.choose(operation, near, this.turn, nowMs)
+  }
+
+  /**
+   * Whether a call goes to its key's first replica. Nodes would forward an atomic write there, and
+   * plain writes do not conflict if one node stamps them all.
+   */
+  private prefers(leader: PoolNode, operation: Operation, nowMs: number): boolean {
+    const gains = operation.isWrite
+      ? this.writesToLeaders && nowMs - this.contendedAtMs < AFFINITY_MS
+      : operation.hasLeader
+    return gains && isFirstRate(leader, operation, nowMs)
   }
 
   /**

@@ -97,6 +97,7 @@ export const NotFound = Object.freeze({ id: 0, bytes: 4 })
 /**
  * WRITTEN: u32 id, u8 acknowledgements received, u8 acknowledgements required, u8 flags, stamp.
  * Flag 1 means superseded: the client gave the stamp, and a newer version was already there.
+ * Flag 2 means contended: many of the node's writes conflict. Clients ignore unknown flags.
  */
 export const Written = Object.freeze({
   id: 0,
@@ -107,6 +108,7 @@ export const Written = Object.freeze({
   bytes: 23,
 })
 export const WRITTEN_SUPERSEDED = 1
+export const WRITTEN_CONTENDED = 2
 
 /**
  * WRITE and READ name the coordinator's operation by a slot and a sequence, and the answer repeats

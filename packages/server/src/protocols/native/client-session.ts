@@ -51,6 +51,7 @@ import {
   storedKindFault,
   tagByContent,
   ValueKind,
+  WRITTEN_CONTENDED,
   WRITTEN_SUPERSEDED,
   Written,
   withoutDataTypes,
@@ -230,7 +231,9 @@ export class ClientSession implements LinkOwner, Requester {
     writeUint32(buffer, at + Written.id, token)
     buffer[at + Written.acknowledged] = acknowledged
     buffer[at + Written.required] = required
-    buffer[at + Written.flags] = superseded ? WRITTEN_SUPERSEDED : 0
+    const { contention, ports } = this.node.coordinator.shared
+    const advice = contention.isHigh(ports.time.nowMs) ? WRITTEN_CONTENDED : 0
+    buffer[at + Written.flags] = advice | (superseded ? WRITTEN_SUPERSEDED : 0)
     copyBytes(stamps, stampAt, stampAt + STAMP_BYTES, buffer, at + Written.stamp)
   }
 

@@ -40,6 +40,7 @@ import { keepHints } from '../hints/missed-writes'
 import type { LocalReplica } from '../replica/local-replica'
 import type { Streams } from '../replica/streams'
 import { confirmNext } from './confirm-next'
+import { Contention } from './contention'
 import { DeadlineWheel } from './deadline-wheel'
 import { KeyspaceRules } from './keyspace-rules'
 import {
@@ -94,6 +95,7 @@ export class Coordination {
   readonly times: RequestTimes
   readonly slow: SlowRequests
   readonly hotKeys: HotKeys
+  readonly contention = new Contention()
   /** Set once the cluster map is known. */
   view: ClusterView | undefined
   /** Where writes are kept for replicas that missed them. */

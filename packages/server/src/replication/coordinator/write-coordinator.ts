@@ -647,6 +647,7 @@ export class WriteCoordinator implements WriteSink {
     invariant(!write.acknowledged, 'an acknowledged write is not done again')
     invariant(!write.isOverdue, 'an overdue write begins no atomic operation')
     counters.serialWrites += 1
+    this.shared.contention.onConflict(counters.writes, this.shared.ports.time.nowMs)
     const tried =
       name === undefined
         ? attemptsOf(write, this.shared.ports.random.unit())
@@ -707,6 +708,7 @@ export class WriteCoordinator implements WriteSink {
       write.earlierStamps.push(stampText(write.cell, write.stampAt))
     }
     counters.restamps += 1
+    this.shared.contention.onConflict(counters.writes, this.shared.ports.time.nowMs)
     invariant(write.rounds < ROUNDS_MAX, 'a write has a bounded number of rounds')
     write.rounds += 1
     const isTooFarAhead = stamper.isTooFarAhead(write.core.newest, 0)

@@ -1,0 +1,30 @@
+import { CassioClient } from '@cassiopeia/client'
+import { startCluster } from '@cassiopeia/server'
+import { Contention } from '../../../packages/server/src/replication/coordinator/contention'
+
+test('write affinity: clients write the same keys: conflicts end, and a paused node fails no call', async () => {
+  const cluster = await startCluster({ simulated: true, nodes: 3, seed: 'write-affinity' })
+  const { contactPoints } = cluster
+  const clients = Array.from(
+    { length: 8 },
+    (_, at) => new CassioClient({ contactPoints, ports: cluster.clientPorts(`client-${at}`) }),
+  )
+  await cluster.run(Promise.all(clients.map((client) => client.connect())))
+  const onConflict = jest.spyOn(Contention.prototype, 'onConflict')
+  const conflictsOf = async (rounds: number) => {
+    onConflict.mockClear()
+    const callers = Array.from({ length: 64 }, async (_, at) => {
+      for (let n = 0; n < rounds; n += 1) await clients[at >> 3]!.set(`k${(at + (at >> 3)) % 8}`, n)
+    })
+    await cluster.run(Promise.all(callers))
+    return onConflict.mock.calls.length
+  }
+  const before = await conflictsOf(40)
+  await cluster.advance(1_100)
+  expect(await conflictsOf(40)).toBeLessThan(before / 10)
+  cluster.pause(0)
+  await conflictsOf(3)
+  cluster.resume(0)
+  await cluster.run(Promise.all(clients.map((client) => client.disconnect())))
+  await cluster.close()
+})
