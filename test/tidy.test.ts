@@ -232,6 +232,7 @@ const PURE = [
   'packages/server/src/replication/repair/entries.ts',
   'packages/server/src/replication/coordinator/write-core.ts',
   'packages/server/src/replication/coordinator/read-core.ts',
+  'packages/server/src/replication/coordinator/contention.ts',
   'packages/server/src/base/clock/hybrid-clock.ts',
   'packages/server/src/base/clock/stamp-time.ts',
   'packages/server/src/replication/coordinator/deadline-wheel.ts',

@@ -574,7 +574,9 @@ export class Dispatcher implements PoolOwner, OrderOwner {
    */
   private prefers(leader: PoolNode, operation: Operation, nowMs: number): boolean {
     const gains = operation.isWrite
-      ? this.writesToLeaders && nowMs - this.contendedAtMs < AFFINITY_MS
+      ? this.writesToLeaders &&
+        nowMs - this.contendedAtMs < AFFINITY_MS &&
+        !leader.isAtCapacity(nowMs)
       : operation.hasLeader
     return gains && isFirstRate(leader, operation, nowMs)
   }

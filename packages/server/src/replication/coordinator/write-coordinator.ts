@@ -642,12 +642,12 @@ export class WriteCoordinator implements WriteSink {
   /** @param name Identifies the write, if an earlier attempt was sent under an unknown stamp. */
   private finishAsSerial(write: WriteOperation, name?: StampText): void {
     const { token, cell, cellAt, deadlineMs, required, level } = write
-    const { serial, counters } = this.shared
+    const { serial, counters, contention, ports } = this.shared
     const requester = this.shared.timed(write, write.copyKey())
     invariant(!write.acknowledged, 'an acknowledged write is not done again')
     invariant(!write.isOverdue, 'an overdue write begins no atomic operation')
     counters.serialWrites += 1
-    this.shared.contention.onConflict(counters.writes, this.shared.ports.time.nowMs)
+    if (name === undefined) contention.onConflict(counters.writes, ports.time.nowMs)
     const tried =
       name === undefined
         ? attemptsOf(write, this.shared.ports.random.unit())
