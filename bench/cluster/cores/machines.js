@@ -80,6 +80,7 @@ async function prepare(contactPoints, cores) {
 /**
  * @param {{ cores: number, callers: number, repository: string }} options
  * @param {(machines: Machines) => Promise<void>} use
+ * @returns {Promise<void>}
  */
 function withMachines({ cores, callers, repository }, use) {
   // These addresses are this process's own, so the ports above a machine's port are free too.
@@ -115,4 +116,18 @@ function withMachines({ cores, callers, repository }, use) {
   })
 }
 
-module.exports = { MACHINES, untilCompiled, usageOf, withMachines }
+/** @type {typeof withMachines} Starts a cluster of one lane for each core, and divides the calls. */
+function withSeparateClusters({ cores, ...options }, use) {
+  return withMachines({ ...options, cores: 1 }, (first) => {
+    if (cores === 1) return use(first)
+    return withSeparateClusters({ ...options, cores: cores - 1 }, (rest) =>
+      use({
+        pids: [...first.pids, ...rest.pids],
+        call: (work, calls) =>
+          Promise.all([first.call(work, calls / cores), rest.call(work, calls - calls / cores)]),
+      }),
+    )
+  })
+}
+
+module.exports = { MACHINES, untilCompiled, usageOf, withMachines, withSeparateClusters }

@@ -3,13 +3,15 @@
  * writes. Each lane gets the same number of keys and of calls in flight. It needs Linux.
  *
  *   npm run bench -- cores [--cores 1,2,4,8] [--only REGEX] [--scale 1] [--rounds 3] [--callers N]
- *     [--out bench/results/cores] [--json]
+ *     [--control] [--out bench/results/cores] [--json]
  *   npm run bench -- cores --cores 1,4 --share 0.05 --only SDK
  *
  * The measured gain compares rates. It needs a core for each lane and each caller process: about 32
  * for 8 lanes. On a smaller server, --share holds each lane to that share of a core.
  * The calculated gain compares the busiest event loop's time for a call. It holds if each lane has
  * a core, and neither disk nor network limits the rate. --scale multiplies the number of calls.
+ * --control runs N separate clusters of one lane instead of N lanes. Their true gain is N, so it
+ * shows how much the calculation loses when processes share cores.
  */
 // @ts-check
 const { availableParallelism, tmpdir } = require('node:os')
@@ -18,7 +20,13 @@ const { number, spreadText, table } = require('../../common/markdown')
 const { fail, machineLine, printReport, readFlags } = require('../../common/report')
 const { spreadOf } = require('../../common/spread')
 const { throttle } = require('../../requests/overload/throttle')
-const { MACHINES, untilCompiled, usageOf, withMachines } = require('./machines')
+const {
+  MACHINES,
+  untilCompiled,
+  usageOf,
+  withMachines,
+  withSeparateClusters,
+} = require('./machines')
 const { CLIENTS, WORKS } = require('./works')
 
 /** @type {Record<string, any>} */
@@ -27,6 +35,7 @@ const flags = readFlags({
   only: { type: 'string', default: '' },
   scale: { type: 'string', default: '1' },
   rounds: { type: 'string', default: '3' },
+  control: { type: 'boolean' },
   share: { type: 'string', default: '1' },
   callers: { type: 'string', default: `${Math.ceil(availableParallelism() / 4)}` },
 })
@@ -84,7 +93,8 @@ async function main() {
   /** @type {Result[]} */
   const results = []
   for (const cores of counts) {
-    await withMachines({ cores, callers, repository: flags.repository }, async (machines) => {
+    const start = flags.control ? withSeparateClusters : withMachines
+    await start({ cores, callers, repository: flags.repository }, async (machines) => {
       for (const [work, { callsPerLane }] of works) {
         console.error(`--cores ${cores}: ${work}`)
         const calls = callers * Math.ceil((callsPerLane * cores * flags.scale) / callers)
@@ -105,6 +115,7 @@ async function main() {
   const notes = [
     `Medians of ${flags.rounds} rounds. µs and writes (system calls) are those of all event loops for a call.`,
   ]
+  if (flags.control) notes.push('Control: separate clusters of one lane stood in for the lanes.')
   if (share < 1) notes.push(`Each event loop was held to ${number(100 * share)} % of a core.`)
   else if (lanes + callers > availableParallelism()) {
     notes.push(
