@@ -35,7 +35,6 @@ const BENCHMARKS = {
   'light-load': { about: '100 and 1,000 calls a second beside etcd or Cassandra, and each pause' },
   'many-nodes': { about: 'founding, idle traffic and failure detection of up to 200 nodes' },
   members: { about: 'adding and replacing a node under load' },
-  'moved-cells': { about: 'processor time for each cell that moves to another node' },
   overload: { about: 'twice and ten times the load that three nodes can take' },
   placement: { about: 'balance and movement of partitions' },
   queues: { about: 'BullMQ and Celery beside Redis, and transactions on one hot key' },

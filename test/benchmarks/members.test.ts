@@ -36,20 +36,3 @@ deepTest(
   },
   TIMEOUT_MS,
 )
-
-deepTest(
-  'benchmarks: moved cells, small: all are written in both ways, and compared',
-  () => {
-    const output = execFileSync(
-      process.execPath,
-      ['bench/cluster/moved-cells.js', '--cells', '2000', '--json'],
-      { timeout: TIMEOUT_MS, cwd: resolve(__dirname, '../..'), encoding: 'utf8' },
-    )
-    const { cells, written, compared } = JSON.parse(output)
-    expect(cells).toBe(2_000)
-    for (const micros of [...Object.values(written), ...Object.values(compared)]) {
-      expect(micros).toBeGreaterThan(0)
-    }
-  },
-  TIMEOUT_MS,
-)

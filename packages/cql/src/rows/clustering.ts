@@ -2,7 +2,7 @@ import { readUint16, writeUint16 } from '@cassiopeia/protocol'
 import type { Table } from '../schema'
 import { isSortKeyExact, sortKeyOf, valueOfSortKey } from '../types'
 import type { ClusteringRange } from './row'
-import { KeyPart, RANGE_LENGTHS_BYTES, type RowKey } from './row-key'
+import { RANGE_LENGTHS_BYTES } from './row-key'
 
 /**
  * Turns clustering values into bytes that sort as the rows do.
@@ -101,12 +101,6 @@ export function spanOfPlace(place: Buffer): Span & { readonly startAt: number } 
   if (sharedBytes === 0) return { lower, upper, startAt }
   const shared = place.subarray(0, sharedBytes)
   return { lower: Buffer.concat([shared, lower]), upper: Buffer.concat([shared, upper]), startAt }
-}
-
-/** Returns the rows that a cell of the parts `ranges` or `rows` refers to. */
-export function spanOfKey({ part, place }: RowKey): Span {
-  if (part === KeyPart.ranges) return spanOfPlace(place)
-  return { lower: boundOf(place, BEFORE), upper: boundOf(place, BEHIND) }
 }
 
 export function containsSpan(outer: Span, inner: Span): boolean {
