@@ -268,7 +268,8 @@ setting() {
   if [[ -f $SETTINGS ]]; then sed -n "s/^$1: *['\"]*\([^'\" #]*\).*/\1/p" "$SETTINGS"; fi
 }
 
-has_data() { [[ -n $("${as_root[@]}" find "$DATA" -mindepth 1 -print -quit) ]]; }
+# The top of a new volume has a lost+found.
+has_data() { [[ -n $("${as_root[@]}" find "$DATA" -mindepth 1 ! -name lost+found -print -quit) ]]; }
 
 # Makes a file the same as another one.
 #   put FROM TO MODE GROUP

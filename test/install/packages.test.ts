@@ -123,6 +123,8 @@ testUnless(noRoot, deepTest)(
 
 testUnless(noRoot, deepTest)('deb: a bare machine joins a cluster that runs', async () => {
   const { root, listen, setUp } = await bareMachine()
+  // The data directory is the top of a new volume.
+  await root.run('install', '-d', '-m', '700', '/var/lib/cassiopeia/lost+found')
   const secret = { text: 'that of the first machine', file: root.path('copy') }
   writeFileSync(secret.file, secret.text)
   const cluster = await Cluster.start(cleanup, { nodes: 1, rf: 1 }, secret)
