@@ -18,12 +18,18 @@ const ROOT = resolve(__dirname, '../..')
 /** A node prints one line when it listens, and another when its cluster has formed. */
 const LINES_WHEN_FORMED = 2
 
-/** The id of the child of a process that runs the same program, if there is one. */
-function nodeBelow(pid) {
+/**
+ * The children of a process that run the same program: its lanes, or a small node below its command.
+ * @param {number} pid
+ */
+function nodesBelow(pid) {
   const path = `/proc/${pid}/task/${pid}/children`
   const children = existsSync(path) ? readFileSync(path, 'latin1').split(' ').filter(Boolean) : []
-  return children.find((id) => readlinkSync(`/proc/${id}/exe`) === readlinkSync(`/proc/${pid}/exe`))
+  const program = readlinkSync(`/proc/${pid}/exe`)
+  return children.filter((id) => readlinkSync(`/proc/${id}/exe`) === program).map(Number)
 }
+
+const nodeBelow = (pid) => nodesBelow(pid)[0]
 
 class NodeProcess {
   /**
@@ -90,23 +96,30 @@ class NodeProcess {
     return stop(this.child, signal)
   }
 
-  /** The process's usage since its start. It needs Linux. Bytes include those of sockets. */
+  /** The ids of the processes that serve requests. It needs Linux. */
+  servingPids() {
+    const below = nodesBelow(this.child.pid)
+    return below.length > 0 ? below : [this.child.pid]
+  }
+
+  /** The usage of these processes since their start. Bytes include those of sockets. */
   usage() {
-    const command = this.child.pid
-    // A small node may be a child of its command, whose own memory then counts too.
-    const pid = nodeBelow(command) ?? command
-    const field = (file, name, of = pid) => {
-      const text = readFileSync(`/proc/${of}/${file}`, 'latin1')
+    const [command, pids] = [this.child.pid, this.servingPids()]
+    const total = (ofOne) => pids.reduce((sum, pid) => sum + ofOne(pid), 0)
+    const fieldOf = (pid, file, name) => {
+      const text = readFileSync(`/proc/${pid}/${file}`, 'latin1')
       return Number(new RegExp(`^${name}:\\s+(\\d+)`, 'm').exec(text)[1])
     }
-    const commandKib = pid === command ? 0 : field('status', 'RssAnon', command)
+    const field = (file, name) => total((pid) => fieldOf(pid, file, name))
+    // The memory of a supervisor, or of a small node's command, counts too.
+    const commandKib = pids.includes(command) ? 0 : fieldOf(command, 'status', 'RssAnon')
     return {
-      cpuMicros: cpuMicros(pid),
+      cpuMicros: total(cpuMicros),
       readBytes: field('io', 'rchar'),
       writtenBytes: field('io', 'wchar'),
       residentBytes: (field('status', 'VmRSS') + commandKib) * 1_024,
       peakBytes: (field('status', 'VmHWM') + commandKib) * 1_024,
-      openFiles: readdirSync(`/proc/${pid}/fd`).length,
+      openFiles: total((pid) => readdirSync(`/proc/${pid}/fd`).length),
     }
   }
 

@@ -10,6 +10,9 @@ const { NodeProcess } = require('../../common/node-process')
 const { stop } = require('../../common/processes')
 
 const MACHINES = 3
+const NETWORK = `127.${1 + ((process.pid >> 8) % 250)}.${process.pid % 256}`
+/** These addresses are this process's own, so the ports above a machine's port are free too. */
+const HOSTS = Array.from({ length: MACHINES }, (_, at) => `${NETWORK}.${at + 1}`)
 const SPLIT_MAX_MS = 300_000
 /** A lane that waits for a core must not count as slow or down, or reads would be sent twice. */
 const PATIENCE = [
@@ -44,34 +47,36 @@ async function untilCompiled(pids) {
   }
 }
 
-/** Returns the processes of a node's lanes, or its own. @param {number} pid */
-function lanesOf(pid) {
-  const children = ofMainThread(pid, 'children').match(/\d+/g)?.map(Number) ?? []
-  const lanes = children.filter((id) => ofMainThread(id, 'comm') === ofMainThread(pid, 'comm'))
-  return lanes.length > 0 ? lanes : [pid]
+/**
+ * Waits until every lane has its share.
+ * @param {CassioClient} client
+ * @param {number} cores
+ * @returns {Promise<string[]>} The addresses of the lanes.
+ */
+async function untilShared(client, cores) {
+  for (const endMs = performance.now() + SPLIT_MAX_MS; performance.now() < endMs; ) {
+    const [{ members }, { move }] = [await client.status(), await client.members()]
+    const sharing = members.filter(({ role }) => role === 'normal')
+    if (!move && sharing.length === MACHINES * cores) return members.map(({ address }) => address)
+    await sleep(500)
+  }
+  throw new Error(`the lanes had no shares after ${SPLIT_MAX_MS / 1_000} s`)
 }
 
 /**
- * Waits until every lane has its share, and creates the table.
+ * Creates the table, and returns the addresses of the lanes.
  * @param {string[]} contactPoints
  * @param {number} cores
- * @returns {Promise<string[]>} The addresses of the lanes.
  */
 async function prepare(contactPoints, cores) {
   const client = new CassioClient({ contactPoints, timeoutMs: 60_000 })
   try {
     await client.connect()
-    for (const endMs = performance.now() + SPLIT_MAX_MS; performance.now() < endMs; ) {
-      await sleep(500)
-      const [{ members }, { move }] = [await client.status(), await client.members()]
-      if (move || members.filter(({ role }) => role === 'normal').length < MACHINES * cores)
-        continue
-      const replication = `{'class': 'SimpleStrategy', 'replication_factor': ${MACHINES}}`
-      await client.cql.execute(`CREATE KEYSPACE bench WITH replication = ${replication}`)
-      await client.cql.execute('CREATE TABLE bench.pairs (k text PRIMARY KEY, v text)')
-      return members.map(({ address }) => address)
-    }
-    throw new Error(`the lanes had no shares after ${SPLIT_MAX_MS / 1_000} s`)
+    const lanes = await untilShared(client, cores)
+    const replication = `{'class': 'SimpleStrategy', 'replication_factor': ${MACHINES}}`
+    await client.cql.execute(`CREATE KEYSPACE bench WITH replication = ${replication}`)
+    await client.cql.execute('CREATE TABLE bench.pairs (k text PRIMARY KEY, v text)')
+    return lanes
   } finally {
     await client.disconnect()
   }
@@ -83,14 +88,11 @@ async function prepare(contactPoints, cores) {
  * @returns {Promise<void>}
  */
 function withMachines({ cores, callers, repository }, use) {
-  // These addresses are this process's own, so the ports above a machine's port are free too.
-  const network = `127.${1 + ((process.pid >> 8) % 250)}.${process.pid % 256}`
-  const hosts = Array.from({ length: MACHINES }, (_, at) => `${network}.${at + 1}`)
   const flags = [
     ...['--cores', `${cores}`, '--spread', 'connections', '--found-immediately'],
     ...['--total-memory-bytes', `${2 * cores}GiB`, '--partition-bits', '10', ...PATIENCE],
   ]
-  const options = { hosts, flags, repository }
+  const options = { hosts: HOSTS, flags, repository }
   return NodeProcess.use(MACHINES, options, async (/** @type {any[]} */ nodes) => {
     await Promise.all(nodes.map((node) => node.start()))
     const machines = nodes.map(({ address }) => address)
@@ -108,7 +110,7 @@ function withMachines({ cores, callers, repository }, use) {
         }),
       )
     try {
-      await use({ pids: nodes.flatMap(({ child }) => lanesOf(child.pid)), call })
+      await use({ pids: nodes.flatMap((node) => node.servingPids()), call })
     } finally {
       await Promise.all(children.map((child) => stop(child)))
       await Promise.all(nodes.map((node) => node.stop()))
@@ -130,4 +132,12 @@ function withSeparateClusters({ cores, ...options }, use) {
   })
 }
 
-module.exports = { MACHINES, untilCompiled, usageOf, withMachines, withSeparateClusters }
+module.exports = {
+  HOSTS,
+  MACHINES,
+  untilCompiled,
+  untilShared,
+  usageOf,
+  withMachines,
+  withSeparateClusters,
+}
