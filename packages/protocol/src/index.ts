@@ -19,6 +19,7 @@ export type {
   ClientProtocol,
   GivenPassword,
   LoginMethod,
+  RestorePreview,
   TokenAnswer,
   TokenParams,
   UserInfo,

@@ -31,6 +31,8 @@ export interface Changes {
     readonly keyspaces: string[]
     /** Users that the target cluster has already. They keep their passwords and grants. */
     readonly users: string[]
+    /** Memberships in roles whose names now belong to other roles, with further grants. */
+    memberships: readonly { readonly member: string; readonly role: string }[]
     /** Keyspaces whose SQL schema differs from the backup's, and was not replaced. */
     readonly sqlSchemas: string[]
     /** How many files and collections earlier runs of this restore left out: see `gapCount`. */
@@ -59,7 +61,7 @@ export interface TableChanges {
 
 export function noChanges(): Changes {
   const none = (): Counts => ({ added: 0, changed: 0, deleted: 0, unchanged: 0 })
-  const lists = { collections: [], keyspaces: [], users: [], sqlSchemas: [] }
+  const lists = { collections: [], keyspaces: [], users: [], memberships: [], sqlSchemas: [] }
   const leftOut = { expired: 0, leased: 0, held: 0, files: 0, ...lists, earlier: 0 }
   const counts = { keys: none(), files: none(), users: none(), keyspaces: none() }
   return { ...counts, bytes: 0, uncheckedFiles: 0, leftOut }

@@ -44,7 +44,14 @@ import { formatPosition, ProgressReporter, parsePosition, sendReport } from './r
 import { type Destination, RestoredKeyspaces, servingKeyspaces } from './restored-keyspaces'
 import { awaitHandover, nameRun, type OnHandover, RunLease } from './run-lease'
 import { SavedNames } from './saved-names'
-import { accessOf, countUsers, grantCreated, knownUsers, restoreUsers } from './saved-users'
+import {
+  accessOf,
+  countUsers,
+  grantCreated,
+  knownUsers,
+  previewUsers,
+  restoreUsers,
+} from './saved-users'
 import { chooseTables, presentTables } from './table-choice'
 import { onlyRestored, type RestorePorts, Target, type TargetOptions } from './target'
 
@@ -295,11 +302,16 @@ class RestoreRun {
     const isNew = isOnce || point.clusterId !== map.clusterId
     const keepsUsers = onlyMissing || (isNew && (isBlind || earlier?.isBlind === true))
     const userCounts = withUsers ? await countUsers(target, point, keepsUsers) : undefined
+    // A keyspace that is yet to be created stands under its saved id.
+    const idOf = (savedId: number) =>
+      keyspaces.all.has(savedId) ? (keyspaces.all.get(savedId)!.id ?? savedId) : undefined
+    const memberships = withUsers ? await previewUsers(target, point, keepsUsers, idOf) : []
     const changesUsers = (userCounts?.changed ?? 0) > 0
     const facts = { point, requiredTls: tls === 'required' }
     const plan = await this.plan(parts, permissions, changesUsers)
     if (plan !== undefined) {
       Object.assign(plan.users, userCounts)
+      plan.leftOut.memberships = memberships
       Object.assign(plan.keyspaces, keyspaces.counts)
       if (options.isDryRun) return { outcome: 'planned', changes: plan, ...facts }
     }
@@ -328,7 +340,7 @@ class RestoreRun {
       await keyspaces.finish()
       Object.assign(pass.changes.keyspaces, keyspaces.counts)
       if (!withUsers) return
-      const idOf = (savedId: number) => keyspaces.all.get(savedId)?.id
+      pass.changes.leftOut.memberships = await previewUsers(target, point, keepsUsers, idOf)
       const kept = keepsUsers ? await knownUsers(target, point) : []
       Object.assign(pass.changes.users, await restoreUsers(target, point, keepsUsers, idOf))
       await grantCreated(target, kept, keyspaces.created)

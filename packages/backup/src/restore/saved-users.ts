@@ -7,6 +7,7 @@ import {
   grantRule,
   NO_USERS,
   parseStoredAccess,
+  type RestorePreview,
   storedAccess,
   type User,
   type UsersAnswer,
@@ -40,6 +41,24 @@ export async function countUsers(
 }
 
 /**
+ * Tries `restoreUsers` without changing anything.
+ * @returns the saved memberships that it would leave out.
+ * @throws CassioError CASSIO_REFUSED if the result would break a rule for users or roles.
+ */
+export async function previewUsers(
+  ...call: Parameters<typeof restoreUsers>
+): Promise<NonNullable<RestorePreview['memberships']>> {
+  const [target] = call
+  const edit = editOf(...call)
+  const answer = await target.retried(() => target.readMap<RestorePreview>('users', edit))
+  const { refusal, memberships = [] } = answer
+  if (refusal === undefined) return memberships
+  throw new CassioError('CASSIO_REFUSED', `the users cannot be restored: ${refusal.message}`, {
+    advice: `${refusal.advice} To restore only the data: --skip-users`,
+  })
+}
+
+/**
  * Restores all users of the backup in one change of the cluster map. It removes no user.
  * @param idOf Returns the id that a saved keyspace has now. If it returns undefined, grants in that
  * keyspace are left out, since the saved id may mean another keyspace in this cluster.
@@ -51,6 +70,12 @@ export async function restoreUsers(
   idOf: (savedId: number) => number | undefined,
 ): Promise<Counts> {
   const { added } = await countUsers(target, point, onlyMissing)
+  const answer = await editAccess(target, editOf(target, point, onlyMissing, idOf))
+  const changed = Math.max(0, answer.changed - added)
+  return { added, changed, deleted: 0, unchanged: accessOf(point).users.length - added - changed }
+}
+
+function editOf(...[target, point, onlyMissing, idOf]: Parameters<typeof restoreUsers>): object {
   const { clusterId } = target.client.clusterMap()
   const moved = (grant: Grant): Grant[] => {
     if (grant.keyspaceId === undefined || grant.keyspaceId === EVERY_KEYSPACE) return [grant]
@@ -63,9 +88,7 @@ export async function restoreUsers(
     ...(saltClusterId !== clusterId && { saltClusterId }),
   }))
   const { users } = storedAccess({ ...NO_USERS, users: saved }) as { readonly users: unknown }
-  const answer = await editAccess(target, { do: 'restore-users', users, onlyMissing })
-  const changed = Math.max(0, answer.changed - added)
-  return { added, changed, deleted: 0, unchanged: saved.length - added - changed }
+  return { do: 'restore-users', users, onlyMissing }
 }
 
 /** The users of the backup that the cluster has, too. */

@@ -77,6 +77,37 @@ test('users: a new cluster has one of them: it is named, and gets its grants in 
   expect((await grantsOf(fresh)).map(({ kind }) => kind).sort()).toEqual(['metrics', 'write'])
 })
 
+test('roles: a saved role would give a later member too many grants: refused before any key is written', async () => {
+  await using site = await shopWithUser(9)
+  const { access } = site.client
+  await site.backUp()
+  await fill(site, 'shop', 1, 'new')
+  const prefixes = Array.from(
+    { length: 64 },
+    (_, i) => ({ kind: 'read', prefix: `${i}/` }) as const,
+  )
+  await site.run(access.revoke('ann', GRANTS[0]))
+  await site.run(access.addUser('bob', { grants: [...prefixes, { kind: 'role', prefix: 'ann' }] }))
+  for (const isDryRun of [true, false]) {
+    await expect(site.restore({ isDryRun })).rejects.toThrow('bob can have 64 grants')
+  }
+  expect(await textsIn(site, 'shop')).toEqual({ k0: 'new' })
+})
+
+test('roles: a wider role has the name of a saved one: the memberships left out are named', async () => {
+  await using site = await shopWithUser(10)
+  const { access } = site.client
+  await site.run(access.addUser('bob', { grants: [{ kind: 'role', prefix: 'ann' }] }))
+  await site.backUp()
+  for (const name of ['ann', 'bob']) await site.run(access.removeUser(name))
+  await site.run(access.addUser('ann', { grants: [{ kind: 'superuser' }] }))
+  for (const isDryRun of [true, false]) {
+    const { leftOut } = (await site.restore({ onlyMissing: true, isDryRun })).changes
+    expect(leftOut.memberships).toEqual([{ member: 'bob', role: 'ann' }])
+  }
+  expect(await grantsOf(site)).toMatchObject([{ kind: 'superuser' }])
+})
+
 test("SQL: its expired marks are not the user's keys, and --missing names a schema that it keeps", async () => {
   await using site = await Site.start(8, {})
   const { client } = site

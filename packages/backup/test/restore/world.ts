@@ -2,7 +2,11 @@ import { MemoryBucket } from '@cassiopeia/bucket'
 import { CassioClient, type ClientOptions, StoredValue } from '@cassiopeia/client'
 import { cellSize, sha256Hex } from '@cassiopeia/protocol'
 import { FixedDeadline } from '../../../client/src/connection/fixed-deadline'
-import { type ClusterOptions, type SimulatedCluster, startCluster } from '../../../server/src'
+import {
+  type SimulatedCluster,
+  type SimulatedClusterOptions,
+  startCluster,
+} from '../../../server/src'
 import type { Internal } from '../../../server/test/replication/transactions/internals'
 import {
   type CellPage,
@@ -44,13 +48,18 @@ export class Site {
   /** @param from The site whose bucket it shares. Its clock is behind that site's. */
   static async start(
     seed: string | number,
-    options: ClusterOptions & { readonly latencyMs?: number },
+    options: Omit<SimulatedClusterOptions, 'simulated'>,
     from?: Site,
   ): Promise<Site> {
     const node = { partitionBits: 10, ...options.node }
     const size = options.datacenters === undefined && { nodes: 1 }
     const cluster = await startCluster({ simulated: true, seed, ...size, ...options, node })
-    const login = node.secret === undefined ? {} : { secret: node.secret }
+    return Site.on(cluster, node.secret, from)
+  }
+
+  /** Like `start`, with a cluster that runs already. */
+  static async on(cluster: SimulatedCluster, secret?: string, from?: Site): Promise<Site> {
+    const login = secret === undefined ? {} : { secret }
     const ports = cluster.clientPorts()
     const client = new CassioClient({ contactPoints: cluster.contactPoints, ports, ...login })
     await cluster.run(client.connect())

@@ -9,6 +9,7 @@ import type { PermissionList } from './permissions'
  * | ---------- | -------------- | ------------------------------------------------------- |
  * | whoami     | null           | `Whoami`                                                |
  * | users      | null           | `UsersAnswer`                                           |
+ * | users      | `AccessEdit`   | `RestorePreview`, for the edit 'restore-users'          |
  * | access     | `AccessEdit`   | `AccessAnswer`                                          |
  * | token      | `TokenParams`  | `TokenAnswer`                                           |
  * | refusals   | null           | `AuditEntry[]`: of all nodes, newest first              |
@@ -131,6 +132,16 @@ export interface UsersAnswer {
   readonly revoked: readonly string[]
   /** Whether nodes refuse plain-text connections. */
   readonly tls: TlsRequirement
+}
+
+/** What a restore of users would do. Releases up to 0.5.0 answer with the users instead. */
+export interface RestorePreview {
+  /** The epoch of the cluster map that was tried. */
+  readonly epoch: number
+  /** Why the restore would be refused. */
+  readonly refusal?: { readonly message: string; readonly advice: string }
+  /** The saved memberships that the added users would not get. */
+  readonly memberships?: readonly { readonly member: string; readonly role: string }[]
 }
 
 /**

@@ -59,6 +59,11 @@ export function remarksOn({ leftOut, uncheckedFiles, tables }: Changes): string[
             'already. A second restore rolls them back to the restore point.',
         ]
       : []),
+    ...leftOut.memberships.map(
+      ({ member, role }) =>
+        `Left out: the membership of ${member} in ${role}, which is now another role with further ` +
+        `grants. To add it: cassio grant ${member} role ${role}`,
+    ),
     ...sqlSchemas.map(
       (keyspace) =>
         `Left alone: the SQL schema of the keyspace ${keyspace}, which is not that of the restore point. ` +

@@ -12,8 +12,10 @@ import {
   isIdOf,
   isTableGrant,
   needsRoles,
+  type RestorePreview,
   type RestoreRun,
   restoreRunOf,
+  roleNamesIn,
   type TokenParams,
   type UserRule,
   type UsersAnswer,
@@ -22,7 +24,7 @@ import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { Membership } from '../topology/membership'
 import type { AccessControl } from './access-control'
 import { REFUSALS_KEPT } from './audit-log'
-import type { HashedPassword } from './edit-access'
+import { editAccess, type HashedPassword } from './edit-access'
 import type { Login } from './login'
 import type { Need } from './needs/need'
 import { type DigestedPassword, describeEdit, parseEdit } from './parse-edit'
@@ -53,7 +55,10 @@ export class AccessCalls {
   /** Answers a client's call, which `checkCall` has permitted. Undefined for unknown methods. */
   answerClient(method: string, params: unknown, deadlineMs: number, login: Login): unknown {
     if (method === 'whoami') return login.whoami()
-    if (method === 'users') return this.users()
+    if (method === 'users') {
+      const isPreview = (params as Partial<AccessEdit> | null)?.do === 'restore-users'
+      return isPreview ? this.preview(params) : this.users()
+    }
     if (method === 'access')
       return this.edit(
         parseEdit(params, this.parts.access.directory),
@@ -92,6 +97,25 @@ export class AccessCalls {
       ),
       revoked,
       tls,
+    }
+  }
+
+  /** Tries a restore of users on this node's map, and changes nothing. */
+  private preview(params: unknown): RestorePreview {
+    const { access, keyspaces } = this.parts.access.directory
+    const { epoch } = this.parts.membership
+    const edit = parseEdit(params) as Extract<AccessEdit, { readonly do: 'restore-users' }>
+    try {
+      const { users } = editAccess(access, edit, { epoch, passedMs: 0, keyspaces }).access
+      const added = edit.users.filter(({ name }) => !this.parts.access.directory.find(name))
+      const memberships = added.flatMap(({ name: member, grants }) => {
+        const kept = roleNamesIn(users.find(({ name }) => name === member)!.grants)
+        return roleNamesIn(grants).flatMap((role) => (kept.includes(role) ? [] : { member, role }))
+      })
+      return { epoch, memberships }
+    } catch (error) {
+      if (!(error instanceof CassioError)) throw error
+      return { epoch, refusal: { message: error.message, advice: error.advice ?? '' } }
     }
   }
 
