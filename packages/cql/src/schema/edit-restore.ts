@@ -53,6 +53,7 @@ export function editForRestore(
 ): StoredSchema {
   const draft = new KeyspaceDraft(schema, edit.keyspaceId, keyspace)
   if ('numbers' in edit) {
+    if (edit.action === 'switch') releaseNames(draft, edit.numbers)
     for (const number of edit.numbers) endFill(draft, number, edit.action)
     return draft.finish()
   }
@@ -127,6 +128,20 @@ function checkPartitionKey(
       `The type ${draft.name}.${name} has more fields than in the backup, and is in the ` +
         `partition key of ${table.name}. Drop the type, or restore into another keyspace.`,
     )
+  }
+}
+
+/**
+ * Removes the indexes and views that a switch will remove anyway. Another table of the same switch
+ * may have had their names in the backup, and can then get them back.
+ */
+function releaseNames(draft: KeyspaceDraft, numbers: readonly number[]): void {
+  for (const table of draft.keyspace.tables) {
+    const { filling } = table
+    if (filling === undefined || !numbers.includes(filling.number)) continue
+    // `withFreeNames` takes the ids of the views that stay.
+    const views = table.views?.filter(({ name }) => filling.views?.some((it) => it.name === name))
+    draft.setTable({ ...table, indexes: [], views })
   }
 }
 

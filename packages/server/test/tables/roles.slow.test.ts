@@ -138,3 +138,31 @@ test('roles: a cluster without a secret: says that it needs one', () =>
   withTables({ nodes: 1 }, async (world) => {
     expect((await world.failure('CREATE ROLE r')).message).toContain('--secret-file')
   }))
+
+test('roles: a grant for one table: covers its indexes and views, also missing ones', () =>
+  withTables({ nodes: 1, node, schema }, async (world, cluster) => {
+    const app = await world.connect(0, APP)
+    const outcomeOf = (text: string) => cluster.run(app.execute(text)).then(() => 'ok', codeNameOf)
+    const viewOf = (table: string) =>
+      `CREATE MATERIALIZED VIEW m AS SELECT * FROM ${table} WHERE k IS NOT NULL PRIMARY KEY (k)`
+    await world.run('CREATE TABLE u (k int PRIMARY KEY, v int)')
+    for (const what of ['ALTER', 'SELECT']) await world.run(`GRANT ${what} ON t TO readers`)
+    await world.run(viewOf('t'))
+    for (const [text, outcome] of [
+      ['SELECT * FROM m', 'ok'],
+      ['DROP MATERIALIZED VIEW m', 'ok'],
+      ['DROP MATERIALIZED VIEW IF EXISTS m', 'ok'],
+      ['DROP MATERIALIZED VIEW m', 'invalid'],
+      ["ALTER MATERIALIZED VIEW m WITH comment = ''", 'invalid'],
+      ['DROP INDEX IF EXISTS i', 'ok'],
+      ['DROP INDEX i', 'invalid'],
+    ] as const) {
+      expect([text, await outcomeOf(text)]).toEqual([text, outcome])
+    }
+
+    // The `SELECT` was prepared for a view of the other table.
+    for (const text of [viewOf('u'), 'CREATE INDEX i ON u (v)']) await world.run(text)
+    for (const text of ['SELECT * FROM m', 'DROP MATERIALIZED VIEW m', 'DROP INDEX IF EXISTS i']) {
+      expect(await outcomeOf(text)).toBe('unauthorized')
+    }
+  }))

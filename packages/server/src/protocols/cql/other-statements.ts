@@ -12,7 +12,10 @@ import {
 } from '@cassiopeia/cql'
 import { invariant } from '@cassiopeia/protocol'
 import { catchUp } from '../../services/tables/schema/schema-catch-up'
-import { checkSchemaStatement } from '../../services/tables/schema/statement-grants'
+import {
+  checkSchemaStatement,
+  describeStatement,
+} from '../../services/tables/schema/statement-grants'
 import type { ClientStatement } from './prepared-statements'
 import { RoleRequest } from './role-request'
 import type { StatementContext, StatementSession } from './statement-context'
@@ -49,7 +52,12 @@ export async function runOther(
     })
     return encodeRows(request, { columns, rows, pagingState: undefined })
   }
-  checkSchemaStatement(node, session.login, statement, keyspace, schema)
+  const check = () =>
+    checkSchemaStatement(node, session.login, statement, keyspace, tables.schema.current)
+  if (!check() && !(await catchUp(tables.parts).then(check))) {
+    if (statement.isOptional) return encodeVoid(request)
+    throw invalid(`${describeStatement(statement, keyspace)}: it doesn't exist`)
+  }
   const change = await tables.schema.change(statement, keyspace, request, session.login)
   return change === undefined ? encodeVoid(request) : encodeSchemaChange(request, change)
 }

@@ -138,7 +138,8 @@ export class Builder {
     let bytesLeft = tuningOf(ports).threshold('indexes.build-bytes', STEP_BYTES, 256)
     let reached = 0
     this.pacer.begin()
-    await store.scanRange({ ...build, lower, upper: afterPrefix(lower) }, (cell, at, partition) => {
+    const range = { ...this.trustedPartOf(build), lower, upper: afterPrefix(lower) }
+    await store.scanRange(range, (cell, at, partition) => {
       cells.push(copyOf(cell, at, at + cellSize(cell, at)))
       bytesLeft -= cellSize(cell, at)
       reached = partition
@@ -149,6 +150,17 @@ export class Builder {
     build.partitions = build.partitions.slice(reached - build.partitions[0]!)
     build.afterKey = cellKey(cells.at(-1)!, 0)
     await this.pacer.rest(BUILD_SHARE)
+  }
+
+  /**
+   * Leaves out the replicas that `SelfRepair` distrusts. They answer no look-up until they were
+   * emptied, and their new cells bring postings. `accept-damage` keeps them, but drops all indexes.
+   */
+  private trustedPartOf(build: Build): Build {
+    const { distrusted } = this.parts.local
+    const partitions = build.partitions.filter((each) => !distrusted.has(each))
+    const afterKey = partitions[0] === build.partitions[0] ? build.afterKey : undefined
+    return { partitions, afterKey }
   }
 
   private async begin(index: StoredIndex): Promise<Build> {

@@ -68,8 +68,8 @@ export class IndexReports {
   }
 }
 
-function keyOf({ table, name }: IndexState): string {
-  return `${table.number} ${name}`
+function keyOf({ table, name, isView }: IndexState): string {
+  return `${table.number} ${isView ? 'view' : 'index'} ${name}`
 }
 
 function shareOf(state: IndexState): Share {

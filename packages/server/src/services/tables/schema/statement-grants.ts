@@ -51,6 +51,10 @@ const NEEDS = Object.freeze({
  * Keyspaces need `members`, since they also hold keys; `create` in all keyspaces is enough for a
  * new one. User types need their grant for all tables. A new view also needs `create` or `alter`
  * for its own name, which no table can have then.
+ *
+ * A missing index or view has no table whose grant could be checked, and Cassandra refuses no user
+ * then. But the leader may know it already, so only a grant for all tables sends the statement on.
+ * @returns false if this node must answer by itself that the index or view is missing.
  * @throws as `checkUses`; CASSIO_UNAVAILABLE on a read-only node.
  */
 export function checkSchemaStatement(
@@ -59,7 +63,7 @@ export function checkSchemaStatement(
   statement: SchemaStatement,
   current: string | undefined,
   schema: Schema,
-): void {
+): boolean {
   if (login.ended !== undefined) throw login.ended
   const what = describeStatement(statement, current)
   if ('keyspace' in statement) {
@@ -70,24 +74,28 @@ export function checkSchemaStatement(
     refuseSystemKeyspace(name)
     const keyspace = schema.keyspaces.get(name)
     const need = NEEDS[statement.kind]
-    let table = 'table' in statement ? statement.table.name : statement.name.name
+    let table: string | undefined = ('table' in statement ? statement.table : statement.name).name
     if (statement.kind === 'alterView' || statement.kind === 'dropView') {
-      table = keyspace?.views.get(table)?.viewOf?.table.name ?? ''
+      table = keyspace?.views.get(table)?.viewOf?.table.name
     }
     if (statement.kind.endsWith('Type')) table = ''
     if (statement.kind === 'dropIndex') {
       const tables = [...(keyspace?.tables.values() ?? [])]
-      table = tables.find(({ indexes }) => indexes.some((each) => each.name === table))?.name ?? ''
+      table = tables.find(({ indexes }) => indexes.some((each) => each.name === table))?.name
     }
     const may = (kind: TableGrant, each: string) =>
       login.permissions.mayUseTable(kind, keyspace?.id, each)
-    if (!may(need, table)) throw login.refuseTable(need, what, name, table)
+    if (!may(need, table ?? '')) {
+      if (table === undefined) return false
+      throw login.refuseTable(need, what, name, table)
+    }
     const view = statement.kind === 'createView' && statement.name.name
     if (view && !may('create', view) && !may('alter', view)) {
       throw login.refuseTable('create', what, name, view)
     }
   }
   checkWritable(node)
+  return true
 }
 
 /** The statement's kind and subject, such as `DROP TABLE shop.carts`, for errors and the audit. */
