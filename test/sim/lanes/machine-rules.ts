@@ -40,8 +40,8 @@ export class MachineRules {
     if (hasLanes && machines.length < Math.max(...factors)) {
       fail('machine-factor', `${machines.length} machines have the factors ${factors.join()}`)
     }
-    const isSameLayout =
-      JSON.stringify(layoutOf(this.resting ?? map)) === JSON.stringify(layoutOf(map))
+    const textOf = (each: ClusterMap) => JSON.stringify([layoutOf(each), each.scheme])
+    const isSameLayout = textOf(this.resting ?? map) === textOf(map)
     if (!isSameLayout || this.previous?.epoch !== map.epoch - 1) this.resting = undefined
     if (isNewTable && this.resting !== undefined && folded(this.resting) !== folded(map)) {
       fail('folded-table', 'a change of lanes moves partitions between machines')

@@ -514,6 +514,7 @@ function connectProtocols(
     leases,
     sql,
     cuts: {
+      repairState: parts.repairState,
       store,
       membership,
       members,

@@ -346,6 +346,10 @@ export class Node implements AcceptorOwner, MembershipOwner {
     this.debugLog?.debug('cluster map', { epoch, members: members.length, misplaced: rows.size })
   }
 
+  onUnstoredMap(map: ClusterMap): void {
+    this.access.setUsers(map)
+  }
+
   /** The logger, but only while it writes lines of the level debug. */
   private get debugLog(): Logger | undefined {
     const { logger } = this.parts.ports

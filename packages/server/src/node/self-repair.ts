@@ -13,7 +13,7 @@ const LOG_EVERY_MS = 10_000
 
 export interface SelfRepairParts {
   readonly check: DirectoryCheck
-  readonly store: Pick<CellStore, 'distrust' | 'damagedFiles' | 'damagedPartitions'>
+  readonly store: Pick<CellStore, 'distrust' | 'damagedFiles' | 'damagedPartitions' | 'isDiskLow'>
   readonly local: Pick<LocalReplica, 'distrusted'>
   readonly repairState: Pick<RepairState, 'leave' | 'incompletePartitions'>
   readonly calls: Pick<PeerCalls, 'call'>
@@ -99,7 +99,7 @@ export class SelfRepair {
     if (losses.length === 0) return undefined
     const step = this.has('replicas')
       ? `${this.total - this.replicasLeft} of ${this.total} partitions are rebuilt`
-      : 'it asks all other voters for their state'
+      : 'it asks the other nodes for the state of the voters'
     return `the node repairs itself, ${step} (${cause})`
   }
 
@@ -171,6 +171,8 @@ export class SelfRepair {
     await check.aside.link(damages)
     const { replicas, ...record } = check.record
     if (record.losses.length === 0) return damages.length > 0 ? check.aside.trim() : undefined
+    // The former files may take the space of the rebuild. They stay until it is known to progress.
+    if (store.isDiskLow && this.left.length < this.total) await check.aside.trim(0)
     if (authority.hasLostState) await relearnVotes(authority, view, calls, generation)
     const losses = record.losses.filter((loss) =>
       loss === 'votes' ? authority.hasLostState : this.replicasLeft > 0,

@@ -42,7 +42,7 @@ export class SetAside {
   }
 
   /** Deletes the files that exceed the limits. */
-  async trim(): Promise<void> {
+  async trim(bytesMax: number = BYTES_MAX): Promise<void> {
     const paths: string[] = []
     for (const folder of FOLDERS) {
       const names = (await this.list(folder)).filter((name) => SET_ASIDE.test(name))
@@ -53,7 +53,7 @@ export class SetAside {
     for (const path of paths.sort((a, b) => timeOf(b) - timeOf(a))) {
       const file = await this.disk.open(path, 'read')
       const size = await file.size().finally(() => file.close())
-      if (files === FILES_MAX || bytes + size > BYTES_MAX) await removeIfThere(this.disk, path)
+      if (files === FILES_MAX || bytes + size > bytesMax) await removeIfThere(this.disk, path)
       else [files, bytes] = [files + 1, bytes + size]
     }
   }

@@ -125,6 +125,8 @@ export class AccessControl implements LoginOwner {
   directory = new UserDirectory(NO_USERS)
   private readonly guard: PasswordGuard
   private clusterId: string | undefined
+  /** The epoch of the map whose users `directory` has. */
+  private usersEpoch = 0
   /** All accepted secrets. The first is the node's own, and signs new tokens. */
   private readonly secrets: readonly string[]
   private readonly secretDigests: readonly Buffer[]
@@ -302,11 +304,25 @@ export class AccessControl implements LoginOwner {
   }
 
   /** Call it with each cluster map, once the map is durable. */
-  setMap({ clusterId, keyspaces, access = NO_USERS }: ClusterMap): void {
+  setMap(map: ClusterMap): void {
+    const { clusterId, keyspaces } = map
     if (this.clusterId === undefined) {
       this.tokenKeys = this.secrets.map((secret) => tokenKey(secret, clusterId))
     }
     this.clusterId = clusterId
+    this.setUsers(map, { keyspaces })
+  }
+
+  /**
+   * Follows the users of a committed map, unless it has newer ones. The map need not be durable,
+   * so a full disk does not hold up a revocation.
+   */
+  setUsers(
+    map: ClusterMap,
+    { keyspaces }: Pick<UserDirectory, 'keyspaces'> = this.directory,
+  ): void {
+    const access = map.epoch < this.usersEpoch ? this.directory.access : (map.access ?? NO_USERS)
+    this.usersEpoch = Math.max(this.usersEpoch, map.epoch)
     if (access === this.directory.access && keyspaces === this.directory.keyspaces) return
     this.directory = new UserDirectory(access, keyspaces)
     this.quotas.setUsers(access.users)

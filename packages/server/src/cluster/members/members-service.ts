@@ -258,6 +258,7 @@ export class MembersService {
     const own = partitions.filter((partition) => {
       const row = view?.rowOf(partition)
       if (row === undefined) return false
+      if (row.move?.joiner === view!.ownIndex) return true
       const isAlone = isAloneInGroup(row, view!.ownIndex, row.sites?.of)
       const mayInterrupt =
         row.move?.joiner === -1 || isAlone || blocksMove(row, view!.ownIndex, row.sites?.of)
@@ -309,6 +310,10 @@ export class MembersService {
     if (view.map.backups?.holds !== undefined) this.tendHolds(view.map)
     if (!membership.changes.authority.isLeader) return
     this.noteTerm()
+    if (membership.changes.authority.isBehind) {
+      this.recovery.catchUp(view)
+      return
+    }
     this.tendVoters(view)
     this.level.tick()
     if (view.map.members.some(({ awaitsLanes }) => awaitsLanes)) this.addFoundingLanes(view)
@@ -428,7 +433,8 @@ export class MembersService {
 
   private async join(who: JoinParams): Promise<Buffer> {
     const { settings } = this.parts
-    const map = await this.proposer.change((current, view) =>
+    // A member that has lost its map relies on the answer, so a deposed leader must give none.
+    const map = await this.proposer.decide((current, view) =>
       joinedMap(current, who, (id) => {
         const seat = view.seatOf(id)
         const address = seat === view.ownIndex ? settings.advertise : view.peers[seat]?.name

@@ -10,7 +10,9 @@ import {
 import { readRecord, writeRecord } from '@cassiopeia/storage'
 import type { NodeSettings } from '../../base/common/options'
 import type { LoopTime } from '../../base/transport/loop-time'
+import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { ClusterView } from '../topology/cluster-view'
+import { confirmMap } from '../topology/confirm-map'
 import { afterLostVoters } from '../topology/map-change'
 import type { Membership } from '../topology/membership'
 import type { NodeIdentity } from '../topology/node-identity'
@@ -29,6 +31,7 @@ export interface RecoveryParts {
   readonly settings: Pick<NodeSettings, 'dataDirectory' | 'recover'>
   readonly identity: Pick<NodeIdentity, 'nodeId'>
   readonly membership: Membership
+  readonly calls: Pick<PeerCalls, 'call'>
   readonly level: Pick<LevelRaiser, 'levelToRecover'>
   readonly disk: Disk
   readonly time: LoopTime
@@ -76,6 +79,7 @@ export class VoterRecovery {
   private retryAtMs = 0
   private readonly path: string
   private used = UNUSED
+  private catchingUp: Promise<void> | undefined
 
   constructor(private readonly parts: RecoveryParts) {
     this.startedMs = parts.time.nowMs
@@ -95,6 +99,30 @@ export class VoterRecovery {
       this.retryAtMs = time.nowMs + RETRY_MS
       this.next = next
     })
+  }
+
+  /**
+   * Called while this node leads, and has a newer map than its log. If most voters confirm the
+   * log's map, they have lost committed changes, as after `accept-damage`. The leader then
+   * continues from the newer map. Otherwise it would reuse epochs, and undo revocations.
+   */
+  catchUp(view: ClusterView): void {
+    const { membership, calls, identity, logger } = this.parts
+    const { authority } = membership.changes
+    const { epoch } = view.map
+    const logged = authority.map!.epoch
+    if (epoch <= logged) return
+    this.catchingUp ??= confirmMap(view, { authority, calls }, logged)
+      .then(async (isLost) => {
+        if (!isLost || !authority.isLeader || membership.latest !== view.map) return
+        await authority.recover(afterLostVoters(view.map, { epoch, voters: [identity.nodeId] }))
+        logger.warn('the voters have lost changes, and continue from the newest map', { epoch })
+      })
+      // The next tick tries again.
+      .catch(() => {})
+      .finally(() => {
+        this.catchingUp = undefined
+      })
   }
 
   private readonly begin = async ({ map }: ClusterView): Promise<void> => {
@@ -136,7 +164,9 @@ export class VoterRecovery {
     const { recover } = settings
     const voters = votersOf(map)
     const lost = voters.filter((id) => !view.isLive(view.seatOf(id)))
-    if (lost.length * 2 < voters.length) {
+    // The only voter may wait for a dead member: see `relearnVotes`.
+    const isWaiting = voters.length === 1 && membership.changes.authority.hasLostState
+    if (lost.length * 2 < voters.length && !isWaiting) {
       logger.warn('nothing to recover: most voters answer', { voters: voters.length })
       return
     }

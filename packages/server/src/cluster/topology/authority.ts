@@ -51,6 +51,8 @@ export interface VoterState {
 }
 
 export interface AuthorityOwner {
+  /** The newest map that this node has from any source. */
+  readonly latest?: ClusterMap | undefined
   /** Called with each committed map. `change` is undefined if the map came from a snapshot. */
   onDecided(map: ClusterMap, change?: MapChange): void
   /** Sends a message to a voter, by id. It may get lost. */
@@ -172,6 +174,11 @@ export class Authority {
     return !isRecovering && raft?.role === 'leader' && this.decidedTerm === raft.term
   }
 
+  /** Whether this node has a newer map than its log. Such a leader is deposed, or lacks entries. */
+  get isBehind(): boolean {
+    return (this.owner.latest?.epoch ?? 0) > (this.map?.epoch ?? 0)
+  }
+
   get isClosed(): boolean {
     return this.closed
   }
@@ -211,7 +218,7 @@ export class Authority {
    */
   propose(change: MapChange): Promise<ClusterMap> {
     return new Promise((resolve, reject) => {
-      if (!this.isLeader || this.closed) {
+      if (!this.isLeader || this.isBehind || this.closed) {
         reject(new CassioError('CASSIO_UNAVAILABLE', 'this node does not lead the voters'))
         return
       }

@@ -2,7 +2,7 @@ import type { Disk } from '@cassiopeia/env'
 import { type CassioError, type Hello, type NodeLoad, pack, unpack } from '@cassiopeia/protocol'
 import { readRecord, type Watermark, Watermarks, writeRecord } from '@cassiopeia/storage'
 
-/** While a node receives writes, its `DiskMark` rises this often. */
+/** While a node receives writes or new maps, its `DiskMark` rises this often. */
 const RISE_EVERY_MS = 10_000
 /** Without writes, changes are synced after this time, long before a record's counter wraps. */
 const IDLE_SYNC_MS = 3_600_000
@@ -98,7 +98,7 @@ export class DiskMark {
     this.isAdmitted = true
   }
 
-  /** Called once a second. @param writes The number of cells written since the start. */
+  /** Called once a second. @param writes A number that changes with each cell and map. */
   tick(nowMs: number, writes: number, generation: number): void {
     const hasWrites = writes !== this.seenWrites
     const isDue = nowMs >= this.risenMs + (hasWrites ? RISE_EVERY_MS : IDLE_SYNC_MS)

@@ -26,8 +26,17 @@ export async function relearnVotes(
   generation: number,
 ): Promise<void> {
   const own = view.map.seats[view.ownIndex]!
-  // The only voter starts only if an operator has accepted the loss. It continues from its map.
-  if (isOnlyVoter(view.map, own)) return authority.recover(view.map)
+  // The only voter starts only if an operator has accepted the loss. It continues from its map,
+  // once all members have said that they have no newer one.
+  if (isOnlyVoter(view.map, own)) {
+    const next = { epoch: view.map.epoch + 1 }
+    const ask = (seat: number) =>
+      calls.call(view.peers[seat], 'has-map', next, TIMEOUT_MS).catch(() => undefined)
+    const answers = await Promise.all(view.everyone.filter((at) => at !== view.ownIndex).map(ask))
+    const isNewest = answers.every((answer) => answer === false)
+    if (isNewest && authority.hasLostState) await authority.recover(view.map)
+    return
+  }
   const voters = new Set(votersOf(view.map))
   const states: RaftState[] = []
   for (const id of voters) {

@@ -53,6 +53,10 @@ export class MapExchange implements AuthorityOwner {
     this.authority = new Authority(nodeId, `${settings.dataDirectory}/raft`, this, ports)
   }
 
+  get latest(): ClusterMap | undefined {
+    return this.owner.latest
+  }
+
   /**
    * Handles the epoch that a peer has reported. If the peer's map is older than this node's, the
    * peer is sent the changes that it lacks.

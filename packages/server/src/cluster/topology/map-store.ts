@@ -16,6 +16,8 @@ export interface MapStoreOwner {
   storeLevel(level: number): Promise<void>
   /** The map is durable, and is used from now on. */
   onMap(map: ClusterMap): void
+  /** The map is committed, but does not fit on the disk. An older one stays in use. */
+  onUnstoredMap(map: ClusterMap): void
   onFatal(error: CassioError): void
 }
 
@@ -96,7 +98,10 @@ export class MapStore {
         // On a full disk, the node keeps the map in use.
         const { code, cause } = error as CassioError
         const reason = code === 'CASSIO_DISK_FULL' ? cause : error
-        if (isDiskFull(reason) && this.map !== undefined) return
+        if (isDiskFull(reason) && this.map !== undefined) {
+          if (!this.closed) this.owner.onUnstoredMap(this.unwritten!)
+          return
+        }
         const failure = asDiskFailure(reason, 'the cluster map cannot be written')
         if (!this.closed) this.owner.onFatal(failure as CassioError)
         return

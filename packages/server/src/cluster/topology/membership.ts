@@ -41,6 +41,8 @@ const BEATS_TO_SEEDS = 25
 export interface MembershipOwner {
   /** A cluster map is known and durable. Called for the first one, and for each newer one. */
   onView(view: ClusterView): void
+  /** See `MapStoreOwner`. */
+  onUnstoredMap(map: ClusterMap): void
   /** A message from a peer on a connection that this node has opened. */
   onPeerMessage(peer: PeerLink, type: number, buffer: Buffer, from: number, to: number): void
   onPeerLost(peer: PeerLink): void
@@ -396,7 +398,8 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     const { diskMark, generation, nodeId } = this.identity
     const others = this.view?.map.members.flatMap(({ id }) => (id === nodeId ? [] : id))
     if (others !== undefined) diskMark.follow(others, (id) => this.owner.heardOf(id))
-    diskMark.tick(nowMs, writes, generation)
+    // A new map counts as a write, or a copy from before a revocation would go unnoticed.
+    diskMark.tick(nowMs, writes + this.epoch, generation)
   }
 
   /** Called with each heartbeat. */
@@ -496,6 +499,10 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     this.dropLinks(addresses)
     this.refuseEarlierVersions(map)
     for (const onNewMap of [...this.waiting]) onNewMap(map)
+  }
+
+  onUnstoredMap(map: ClusterMap): void {
+    this.owner.onUnstoredMap(map)
   }
 
   onFatal(error: CassioError): void {

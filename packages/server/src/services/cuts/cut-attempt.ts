@@ -12,7 +12,13 @@ import type { Membership } from '../../cluster/topology/membership'
 import { votersOf } from '../../cluster/topology/voters'
 import { type CutPeer, type Held, type Prepared, QUICK_STEP_MS, SLOW_STEP_MS } from './cut-peer'
 import { oldestProof, oldestProofIn, partitionsOf } from './cut-proofs'
-import { countingSeats, type HeldEpochs, heldGroupsOf, readGroupsOf } from './cut-quorum'
+import {
+  countingSeats,
+  type HeldEpochs,
+  heldGroupsOf,
+  readGroupsOf,
+  withIntactNodes,
+} from './cut-quorum'
 import { HOLD_LIMIT_MS, LONGER_MS_MAX } from './cut-replica'
 import { gather } from './gather'
 
@@ -142,10 +148,10 @@ export class CutAttempt {
     const { neededKeyspaces } = this
     const isNewest = await this.confirmHalves(nodes)
     const maps = { view, before, isNewest }
-    const groups = this.judge(0, maps, nodes)
+    const groups = this.judge(0, maps, nodes, prepared)
     const keyspaces = neededKeyspaces.map((keyspace) => ({
       keyspace,
-      groups: this.judge(keyspace.id, maps, nodes),
+      groups: this.judge(keyspace.id, maps, nodes, prepared),
       provenMs: oldestProofIn(keyspace.id, before, prepared),
     }))
     const provenMs = oldestProof(prepared, groups.length)
@@ -238,7 +244,9 @@ export class CutAttempt {
     keyspaceId: number,
     maps: { readonly view: ClusterView; readonly before: ClusterView; readonly isNewest: boolean },
     nodes: ReadonlyMap<number, HeldNode>,
+    prepared: ReadonlyMap<number, Prepared>,
   ): ReadGroup[][] {
+    const isIncomplete = (seat: number) => prepared.get(seat)!.isIncomplete === true
     const judged = new Map<Row, { readonly before: Row; readonly groups: ReadGroup[] }>()
     return partitionsOf(maps.view, keyspaceId).map((partition) => {
       const now = maps.view.rowOf(partition)
@@ -249,10 +257,15 @@ export class CutAttempt {
         { row: now, epoch: maps.view.map.epoch, isNewest: maps.isNewest },
         { row: before, epoch: maps.before.map.epoch },
       ]
-      const groups = heldGroupsOf(rows, nodes)
-      if (groups === undefined) {
+      const held = heldGroupsOf(rows, nodes)
+      if (held === undefined) {
         const what = this.isEnough(nodes) ? 'had the same cluster map' : 'were held together'
         throw this.tooFew(what, nodes)
+      }
+      const groups = withIntactNodes(now, held, isIncomplete)
+      if (groups === undefined) {
+        const why = 'some partitions have only replicas that are incomplete after accept-damage'
+        throw this.failure(why, 'Start all nodes, and type: cassio repair --full')
       }
       judged.set(now, { before, groups })
       return groups

@@ -34,6 +34,8 @@ export interface Prepared {
   readonly epoch?: number
   /** For each other keyspace: the lowest proven time among the partitions that the node holds. */
   readonly keyspaces?: readonly (readonly [id: number, provenMs: number])[]
+  /** Set if any of the node's replicas is incomplete after `accept-damage`. */
+  readonly isIncomplete?: true
 }
 
 export interface Held {

@@ -57,6 +57,24 @@ export function readGroupsOf(
   return groups.every(({ nodes, needed }) => nodes.length >= needed) ? groups : undefined
 }
 
+/**
+ * Adds a further node to read for each one that may have lost writes (`accept-damage`).
+ * @returns undefined if a group has only such nodes, and another replica was not held.
+ */
+export function withIntactNodes(
+  row: Row,
+  groups: readonly ReadGroup[],
+  isIncomplete: (seat: number) => boolean,
+): ReadGroup[] | undefined {
+  const isRead = (seat: number) => groups.some(({ nodes }) => nodes.includes(seat))
+  const lacksIntact = groups.some(({ nodes }) => nodes.every(isIncomplete))
+  if (lacksIntact && ![...countingSeats([row])].every(isRead)) return undefined
+  return groups.map(({ nodes, needed }) => ({
+    nodes,
+    needed: Math.min(nodes.length, needed + nodes.filter(isIncomplete).length),
+  }))
+}
+
 /** Returns the nodes (seats) that count for QUORUM in any of these rows. */
 export function countingSeats(rows: readonly Row[]): Set<number> {
   const seats = new Set<number>()

@@ -10,6 +10,7 @@ import {
 import type { CellStore, StoreHold } from '@cassiopeia/storage'
 import { activeHolds } from '../../cluster/members/backups/tombstone-holds'
 import type { Membership } from '../../cluster/topology/membership'
+import type { RepairState } from '../../replication/repair/repair-state'
 import { pageBytesOf } from '../../replication/replica/page-reader'
 import type { RepairCutoffs } from '../../replication/replica/repair-cutoffs'
 import {
@@ -36,6 +37,7 @@ export interface CutReplicaParts {
   readonly store: CellStore
   readonly membership: Membership
   readonly cutoffs: RepairCutoffs
+  readonly repairState: Pick<RepairState, 'incompletePartitions'>
   readonly ports: Pick<Ports, 'timers' | 'tuning'>
 }
 
@@ -59,7 +61,7 @@ export class CutReplica implements CutPeer {
   }
 
   async prepare({ epoch, to }: Parameters<CutPeer['prepare']>[0]): Promise<Prepared> {
-    const { store, membership, cutoffs } = this.parts
+    const { store, membership, cutoffs, repairState } = this.parts
     this.checkSpace(to)
     await membership.reach(epoch, QUICK_STEP_MS)
     if (membership.epoch < epoch) {
@@ -70,7 +72,9 @@ export class CutReplica implements CutPeer {
     for (let partition = 0; partition < cutoffs.blockSize; partition += 1) {
       proofs.writeUIntBE(cutoffs.provenOf(partition), partition * PROOF_BYTES, PROOF_BYTES)
     }
-    return { proofs, epoch: membership.epoch, keyspaces: ownProofs(membership.view!, cutoffs) }
+    const keyspaces = ownProofs(membership.view!, cutoffs)
+    const isIncomplete = repairState.incompletePartitions().length > 0
+    return { proofs, epoch: membership.epoch, keyspaces, ...(isIncomplete && { isIncomplete }) }
   }
 
   async hold({ id, to, longerMs = 0 }: Parameters<CutPeer['hold']>[0]): Promise<Held> {

@@ -16,6 +16,7 @@ import { Handover, workerOf } from './handover'
 import { type DatacenterExclusion, loadSchemeSteps } from './misplaced-rows'
 import {
   atRest,
+  hasMajority,
   isAloneInGroup,
   isSchemeMove,
   type MovingRow,
@@ -52,6 +53,7 @@ interface DamageReport {
  * If the row is already moving, the rebuild waits, since that move can do without the damaged
  * replica. But a change of the scheme may depend on that replica, so the rebuild interrupts it.
  * The same goes for a move after which at most two replicas remain: see `blocksMove`.
+ * If the joining node is damaged, its move is given up. It empties its replica, and begins again.
  *
  * A replica that is alone in its group cannot simply leave. An **exclusion** replaces step 1: the
  * usual scheme changes remove the replica's datacenter from the row, and move the home if
@@ -90,13 +92,18 @@ export class DamagedReplicas {
       const isAlone = present !== undefined && isAloneInGroup(present, seat, siteOf)
       const isBlocked = present !== undefined && blocksMove(present, seat, siteOf)
       const isDrop = present?.move?.joiner === -1 && present.move.leaver >= 0
-      const isUrgent = isSchemeMove(present?.move) || isAlone || isBlocked || isDrop
+      const isJoiner = present?.move?.joiner === seat
+      const isUrgent = isSchemeMove(present?.move) || isAlone || isBlocked || isDrop || isJoiner
       if (map.rows.size >= ROWS_MAX && !isUrgent) continue
       // The node reports the damage again if nothing can be done now.
       this.reports.delete(partition)
       if (map.versions[partition] !== version) continue
       if (isWithdrawn) {
         if (isDrop && present.move!.leaver === seat) rows.push([partition, atRest(present)])
+        continue
+      }
+      if (isJoiner) {
+        if (hasMajority(present, isLive, siteOf)) rows.push([partition, atRest(present)])
         continue
       }
       // During an exclusion, any other replica may have the last copy of a cell.
@@ -112,14 +119,16 @@ export class DamagedReplicas {
         rows.push([partition, present ? atRest(present) : firstStep(goal, seat, siteOf)])
         continue
       }
-      if (isDrop && !isBlocked && workerOf(present, isLive, siteOf) === seat) {
+      // The move goes on, as after the loss of the home, so an intact replica must carry it out.
+      const goesOn = present && !isBlocked && !mayInterrupt(present, goal, seat, siteOf, isLive)
+      if (goesOn && workerOf(present, isLive, siteOf) === seat) {
         rows.push([partition, withOtherWorker(present, seat)])
         continue
       }
       // Another damaged replica is leaving, and may have the only other copy of a write.
       if (isDrop && goal.holders.includes(present.move!.leaver)) continue
       if (this.evictions.get(partition) === version) continue
-      if (present && !isBlocked && !mayInterrupt(present, goal, seat, siteOf, isLive)) continue
+      if (goesOn) continue
       const row = withoutReplica(atRest(present ?? goal), seat, siteOf, isLive)
       if (row === undefined) continue
       rows.push([partition, row])
