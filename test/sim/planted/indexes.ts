@@ -230,10 +230,10 @@ export const INDEX_BUGS: readonly PlantedBug[] = [
     }),
   },
   {
-    name: 'indexes: a view keeps a row that no longer has the key of its posting',
+    name: 'indexes: a view keeps a row whose key has left the range of the read',
     ...inSeeds(['index-surplus', 'row-order']),
-    plant: around(ViewReader, 'readWave', (_, read, rows, _keeps, page) =>
-      read(rows, () => true, page),
+    plant: around(ViewReader, 'readWave', (_, read, rows, _keeps, add) =>
+      read(rows, () => true, add),
     ),
   },
 ]

@@ -79,6 +79,28 @@ test('views: a long IN and many stale postings: no row is lost, also after the c
     expect(await world.cellsReadBy(old)).toBeLessThan(700)
   }))
 
+test.each([
+  ['ahead', 'DESC'],
+  ['back', 'ASC'],
+])('views: a row moves %s while it is read: it comes once, and in order', (_, order) =>
+  withTables({ schema: [TABLE, viewOf('k, v, c')] }, async (world, cluster) => {
+    const others = numbers(20).map((c) => ['k', c + 1, `${order === 'DESC' ? 1 : 9}${100 + c}`])
+    await insertAll(world, [...others, ['k', 0, '5000']])
+    const writer = world.newSession([1])
+    const write = async () => {
+      for (const step of numbers(60)) await writer.run(INSERT, ['k', 0, `${5001 + step}`])
+    }
+    const read = async (limit: number) => {
+      for (const _ of numbers(10)) {
+        const text = `SELECT c FROM m WHERE k = 'k' ORDER BY v ${order} LIMIT ${limit}`
+        const found = (await world.session.run(text)).map(({ c }) => c)
+        expect([found.lastIndexOf(0), found.length]).toEqual([0, Math.min(limit, 21)])
+      }
+    }
+    await cluster.run(Promise.all([write(), read(1), read(3), read(100)]))
+  }),
+)
+
 test('views: TTLs and timestamps: are those of the table, and an expired key ends the row', () =>
   withTables({ nodes: 1, schema: [TABLE, VIEW] }, async (world, cluster) => {
     await world.run("UPDATE t USING TTL 900 AND TIMESTAMP 7 SET w = 'w' WHERE k = 'k' AND c = 1")

@@ -10,25 +10,28 @@ import {
 } from '../../../rows'
 import type { Table } from '../../../schema'
 import type { ReadMemory } from '../../plan'
+import { cut } from './posting-queue'
 
 /** A page is full once its rows keep this many bytes of cells and keys in memory. */
 const BYTES_MAX = 2 ** 20
 
 export interface ViewRow {
   readonly key: ViewKey
-  /** The row's partition key and content in the table. */
+  /** The row's partition key, whole key and content in the table. */
   readonly tableKey: Buffer
+  readonly id: string
   readonly content: RowContent
   readonly bytes: number
 }
 
-/** Keeps the first rows of a view, of rows that arrive in any order. */
+/** Keeps the first rows of a view, of rows that arrive in any order. Each row has one place. */
 export class ViewPage {
   /** In the order of reading. */
   readonly rows: ViewRow[] = []
   /** Once this is set, no row is added behind the last one, since some may have been dropped. */
   isFull = false
   private bytes = 0
+  private readonly ids = new Set<string>()
 
   constructor(
     readonly rowsMax: number,
@@ -37,7 +40,8 @@ export class ViewPage {
   ) {}
 
   add(row: ViewRow): void {
-    const { rows, isReverse } = this
+    const { rows, isReverse, ids } = this
+    if (ids.has(row.id)) return
     const { term } = row.key
     const at = rows.findLastIndex(({ key }) => (isReverse ? key.term >= term : key.term <= term))
     const twin = rows[at]?.key.term === term ? rows[at] : undefined
@@ -49,12 +53,31 @@ export class ViewPage {
     if (this.isFull && at === rows.length - 1) return
     const before = this.bytes
     rows.splice(at + 1, 0, row)
+    ids.add(row.id)
     this.bytes += row.bytes
     this.isFull ||= rows.length >= this.rowsMax || this.bytes >= BYTES_MAX
     while (rows.length > this.rowsMax || this.bytes - rows.at(-1)!.bytes >= BYTES_MAX) {
-      this.bytes -= rows.pop()!.bytes
+      this.forget(rows.pop()!)
     }
     this.memory?.charge(this.bytes - before)
+  }
+
+  /** Removes and returns the rows before this cut term, or all rows if it is undefined. */
+  takeBefore(term?: string): ViewRow[] {
+    const { rows, isReverse, bytes } = this
+    const isBefore = ({ key }: ViewRow) =>
+      term === undefined || (isReverse ? cut(key.term) > term : cut(key.term) < term)
+    const end = rows.findIndex((row) => !isBefore(row))
+    const taken = rows.splice(0, end < 0 ? rows.length : end)
+    for (const row of taken) this.forget(row)
+    this.isFull &&= taken.length === 0
+    this.memory?.charge(this.bytes - bytes)
+    return taken
+  }
+
+  private forget({ id, bytes }: ViewRow): void {
+    this.ids.delete(id)
+    this.bytes -= bytes
   }
 
   finish(view: Table, mayHaveMore: boolean): RowPage {

@@ -29,7 +29,7 @@ import { partitionOfCandidate, readCandidates, textOfToken } from '../candidate-
 import { AHEAD_BYTES_MAX, CONCURRENT_READS_MAX } from '../read-pages'
 import { behind, boundPast, cut, PostingQueue, spansFrom } from './posting-queue'
 import type { KeyTest, PreparedView } from './prepared-view'
-import { ViewPage } from './view-page'
+import { ViewPage, type ViewRow } from './view-page'
 
 /** The most rows of a page. Each costs a read, and a result can end early only between pages. */
 const PAGE_ROWS_MAX = 512
@@ -46,12 +46,13 @@ const OVERSIZED: TextSpan = [OVERSIZED_TERM, behind(OVERSIZED_TERM)]
  *
  * 1. Fetch the postings behind the cursor from the replicas (`PostingQueue`).
  * 2. Read the table's rows that they name, in *waves* of concurrent reads.
- * 3. Keep a row only if it still has the term of such a posting, so a stale posting adds nothing.
+ * 3. Keep a row under its present key. If that has another term than these postings, the row waits
+ *    until the postings have passed that term, since its new posting may be younger than step 1.
  * 4. End the page only where the next posting has another term than the last row. Rows with one
  *    cut term come in any order, so all are read, and `ViewPage` keeps the first ones.
  *
- * No row is missed unless its key changes meanwhile: the cell that decides on its key lies on some
- * asked replica, and that replica has the cell's posting.
+ * A row is found, because the cell that decides on its key lies on some asked replica, and that
+ * replica has the cell's posting. It can be missed only if its key changes between two fetches.
  */
 export class ViewReader implements TableReader {
   private readonly test: KeyTest | undefined
@@ -122,6 +123,7 @@ export class ViewReader implements TableReader {
     const rowsMax = Math.min(read.rowsMax, PAGE_ROWS_MAX)
     const { memory } = this.execution
     const page = new ViewPage(rowsMax, isReverse, memory)
+    const moved = new ViewPage(rowsMax, isReverse, memory)
     const queue = new PostingQueue(terms, isReverse, rowsMax + 1, memory, (spans, count) =>
       this.ask({ kind: 'view', index: this.prepared.index.id, spans, isReverse, count }),
     )
@@ -137,7 +139,9 @@ export class ViewReader implements TableReader {
       taken += wave.length
       const named = new Set(wave.map(([term]) => term))
       const rows = wave.map(([, row]) => row)
-      await this.readWave(rows, (key) => named.has(cut(key.term)) && isWanted(key), page)
+      const add = (row: ViewRow) => (named.has(cut(row.key.term)) ? page : moved).add(row)
+      await this.readWave(rows, isWanted, add)
+      for (const row of moved.takeBefore(queue.postings[0]?.[0])) page.add(row)
       const last = page.rows.at(-1)?.key
       if (last?.term === OVERSIZED_TERM) throw this.oversized(page.rows.at(-1)!.tableKey)
       if (last === undefined || cut(last.term) === queue.postings[0]?.[0]) continue
@@ -146,6 +150,7 @@ export class ViewReader implements TableReader {
       if (surplus?.equals(last.partitionKey)) queue.skip(this.prefixOf(surplus))
     }
     queue.release()
+    moved.takeBefore()
     return page.finish(view, queue.postings.length > 0 || !queue.isComplete)
   }
 
@@ -176,7 +181,7 @@ export class ViewReader implements TableReader {
   private async readWave(
     rows: readonly string[],
     keeps: (key: ViewKey) => boolean,
-    page: ViewPage,
+    add: (row: ViewRow) => void,
   ): Promise<void> {
     await this.pace(rows.length)
     const passing = [...new Set(rows)].filter((row) => this.mayPass(row))
@@ -189,12 +194,13 @@ export class ViewReader implements TableReader {
         this.steps += found.length
         const kept = found.flatMap((row) => {
           const key = this.keyOf(tableKey, row)
-          return key !== undefined && keeps(key) ? [{ key, content: row.content }] : []
+          return key !== undefined && keeps(key) ? [{ key, row }] : []
         })
         const share = Math.ceil(bytes / kept.length)
-        for (const { key, content } of kept) {
-          const keyBytes = key.partitionKey.length + key.place.length + key.term.length
-          page.add({ key, content, tableKey, bytes: share + keyBytes })
+        for (const { key, row } of kept) {
+          const id = row.cursor.toString('latin1')
+          const keyBytes = key.partitionKey.length + key.place.length + key.term.length + id.length
+          add({ key, id, content: row.content, tableKey, bytes: share + keyBytes })
         }
       }
     }
