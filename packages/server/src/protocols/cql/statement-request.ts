@@ -124,6 +124,7 @@ export class StatementRequest implements Execution, Waiter {
   private readonly startedMs: number
   /** When the plan last began to run. */
   private executedMs = 0
+  private progressMs = 0
   /** One statement, or those of a BATCH. */
   protected statements: readonly ClientStatement[] = []
   private span: Span | undefined
@@ -186,7 +187,15 @@ export class StatementRequest implements Execution, Waiter {
     if (connection.closed) throw overloaded(refusalError('late'))
     // A driver that has closed its sending side has probably gone.
     if (connection.isEnding || node.isStopping) return
-    this.deadlineMs = Math.min(node.nowMs() + node.settings.respTimeoutMs, this.lastDeadlineMs)
+    this.progressMs = node.nowMs()
+    this.deadlineMs = Math.min(this.progressMs + node.settings.respTimeoutMs, this.lastDeadlineMs)
+  }
+
+  /** Whether the statement has used up all its time by reading, and not by waiting for replicas. */
+  private get isLongRead(): boolean {
+    const { startedMs, progressMs, deadlineMs, lastDeadlineMs } = this
+    const wasReading = progressMs > (startedMs + deadlineMs) / 2
+    return wasReading && deadlineMs >= lastDeadlineMs && this.writeType === undefined
   }
 
   protected get lastDeadlineMs(): number {
@@ -489,7 +498,7 @@ export class StatementRequest implements Execution, Waiter {
         countEnd(node, plan, this.level, outcomeOfError(error), startedMs)
         if (this.mayBeginAgain(plan, error)) this.attempt()
         else if (needsNewerMap(error) && this.mayCatchUp) void this.attemptAfterCatchUp()
-        else this.fail(this.deadlineMs < this.lastDeadlineMs ? error : longReadError(error), plan)
+        else this.fail(this.isLongRead ? longReadError(error) : error, plan)
       },
     )
   }

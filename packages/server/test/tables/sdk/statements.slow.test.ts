@@ -154,6 +154,8 @@ test('client.cql: an outcome is unknown: only reads and idempotent writes are se
     const options = { consistency: 'ALL', timeoutMs: 300 } as const
     const late = await failure(cluster.run(cql.execute(write, [], options)))
     expect(late).toMatchObject({ code: 'CASSIO_TIMEOUT', applied: 'unknown' })
+    const unread = await failure(cluster.run(cql.execute('SELECT * FROM t', [], options)))
+    for (const { message } of [late, unread]) expect(message).not.toMatch('too many rows')
     cluster.resume(2)
     cluster.kill(2)
     await cluster.advance(5_000)
