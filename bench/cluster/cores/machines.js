@@ -120,6 +120,8 @@ function withMachines({ cores, callers, repository }, use) {
 
 /** @type {typeof withMachines} Starts a cluster of one lane for each core, and divides the calls. */
 function withSeparateClusters({ cores, ...options }, use) {
+  // Each node listens for this process's exit.
+  process.setMaxListeners(0)
   return withMachines({ ...options, cores: 1 }, (first) => {
     if (cores === 1) return use(first)
     return withSeparateClusters({ ...options, cores: cores - 1 }, (rest) =>
