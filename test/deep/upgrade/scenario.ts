@@ -17,6 +17,7 @@ import { type Child, Cluster, type NodeProcess, type Secret } from '../../integr
 import { Workload } from '../../integration/workload'
 import { Cleanup, NODE_DEADLINE_FLAGS, until } from '../../integration/world'
 import { HOLDERS, type Holder } from './holders'
+import { storeIndexedRows, writeIndexedRows } from './indexed-rows'
 import { Journal } from './journal'
 import { LOADS } from './loads'
 import { PRESENT, Site, type Version, versionIn } from './site'
@@ -25,6 +26,8 @@ import { type Check, keyspaces, STORED } from './stored'
 const OVERWRITE_PAUSE_MS = 50
 /** The small memtable puts the release's data into tables, and not only into its commit log. */
 const FLAGS = [...NODE_DEADLINE_FLAGS, '--nodes-on-machine', '3', '--memtable-bytes', '1MiB']
+const CREATE_VIEW = `CREATE MATERIALIZED VIEW carts.by_state AS SELECT * FROM carts.orders
+  WHERE state IS NOT NULL AND id IS NOT NULL PRIMARY KEY (state, id)`
 
 export interface Settings {
   readonly release: { readonly checkout: string; readonly commit: string; readonly level: number }
@@ -69,7 +72,7 @@ class Scenario {
       await this.expectNoProblem(this.present)
       await this.check(this.old)
     })
-    await step('CQL works, and the present command continues the backups', () =>
+    await step('indexes are built, a view works, and the backups continue', () =>
       this.useNewFeatures(),
     )
     await step('present programs take over', () => this.handOver())
@@ -113,14 +116,16 @@ class Scenario {
     await old.cassio('tls', 'require', '--yes')
     const factors = this.settings.hasDatacenters ? { dc1: 2, dc2: 1 } : undefined
     this.stored.push(await keyspaces(old, factors ? { factors } : { replicationFactor: 3 }))
-    for (const store of STORED) this.stored.push(await store(old))
+    for (const store of [...STORED, storeIndexedRows]) this.stored.push(await store(old))
     if (this.hasBucket) {
       await until('the large file is in the bucket', async () => {
         return (await old.client.status()).files?.progress?.files === 1
       })
     }
     for (const hold of HOLDERS) this.holders.push(await hold(old))
-    for (const start of LOADS) this.journals.push(new Journal(await start(old)))
+    for (const start of [...LOADS, writeIndexedRows]) {
+      this.journals.push(new Journal(await start(old)))
+    }
     const caller = await releasedCaller({ cluster, released: release }, programs)
     const get = (key: string) => pause(OVERWRITE_PAUSE_MS).then(() => caller.get(key))
     this.overwrites.run({ ...caller, get }, 1)
@@ -150,7 +155,7 @@ class Scenario {
         if (node === this.cluster.nodes.at(-1)) return
         await this.check(this.old)
         await this.expectLevel(this.settings.release.level)
-        await this.expectNoCql()
+        await this.expectNoViews()
       })
     }
   }
@@ -166,7 +171,7 @@ class Scenario {
       await restartAll(PRESENT, limit)
       await this.check(this.present)
       await this.expectLevel(level)
-      await this.expectNoCql()
+      await this.expectNoViews()
     })
     await step('all nodes go back to the release', async () => {
       await restartAll(this.release, [])
@@ -180,20 +185,18 @@ class Scenario {
     const { present, cluster } = this
     await this.untilNextPoint()
     await this.stopSchedule()
-    await present.cassio('cql', 'CREATE TABLE carts.t (n int PRIMARY KEY)')
-    const driver = present.cql(cluster.addresses, 'dc1')
-    const journal = new Journal({
-      name: 'CQL',
-      pauseMs: 200,
-      write: (n) =>
-        driver.execute(`INSERT INTO carts.t (n) VALUES (?)${n % 2 ? ' IF NOT EXISTS' : ''}`, [n]),
-      async read(site) {
-        const { rows } = await site.cql(cluster.addresses, 'dc1').execute('SELECT n FROM carts.t')
-        return rows.map((row) => row.n)
-      },
+    await until('all nodes have built the indexes', async () => {
+      const { indexes = [] } = await present.client.status()
+      return indexes.length === 4 && indexes.every((it) => it.isBuilt && it.membersMissing === 0)
     })
-    this.journals.push(journal)
-    await journal.untilProgress()
+    await present.cassio('cql', CREATE_VIEW)
+    const orders = this.journals.at(-1)!
+    const required = [...orders.acknowledged]
+    const driver = present.cql(cluster.addresses.slice(0, 1), 'dc1')
+    const select = () => driver.execute("SELECT id FROM carts.by_state WHERE state = 'paid'")
+    await until('the view is built', select)
+    const ids = (await select()).rows.map(({ id }) => id)
+    orders.judge(ids, required, orders.begun)
     await present.cassio('backup', ...this.backups('schedule'))
   }
 
@@ -278,16 +281,12 @@ class Scenario {
   }
 
   /** The first node runs the present version, and the last one holds the level back. */
-  private async expectNoCql(): Promise<void> {
+  private async expectNoViews(): Promise<void> {
     const [first, , last] = this.cluster.nodes as NodeProcess[]
-    const sentence = new RegExp(`feature level \\d+ is needed for CQL.*${last!.address}`)
-    await assert.rejects(this.present.cql([first!.address], 'dc1').connect(), sentence)
-    for (const node of [first!, last!]) {
-      const words = ['cql', '--contact', node.address, 'DESCRIBE KEYSPACES']
-      const { code, stderr } = await this.present.start(...words).exited
-      assert.equal(code, 2)
-      assert.match(stderr, /CASSIO_REFUSED: feature level \d+ is needed for CQL.*\n.*Upgrade/)
-    }
+    const words = ['cql', '--contact', first!.address, CREATE_VIEW]
+    const { code, stderr } = await this.present.start(...words).exited
+    assert.equal(code, 2)
+    assert.match(stderr, /feature level 8/)
     const status = await this.present.cassio('status')
     assert.match(status, new RegExp(`held back:(\\n.*)*\\n +${last!.address} `))
   }
