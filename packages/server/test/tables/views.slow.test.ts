@@ -79,6 +79,15 @@ test('views: a long IN and many stale postings: no row is lost, also after the c
     expect(await world.cellsReadBy(old)).toBeLessThan(700)
   }))
 
+test('views: a stale posting in a range of tokens: its row is not returned from outside it', () =>
+  withTables({ nodes: 1, schema: [TABLE, VIEW] }, async (world) => {
+    for (const c of [0, 1]) await world.run(INSERT, ['k', c, `v${c}`])
+    const [low, high] = await world.run('SELECT c, v, token(v) AS t FROM m')
+    await world.run(INSERT, ['k', low!.c, high!.v])
+    expect(await world.run(`SELECT c FROM m WHERE token(v) <= ${low!.t}`)).toEqual([])
+    expect(await world.run(`SELECT c FROM m WHERE token(v) > ${low!.t}`)).toHaveLength(2)
+  }))
+
 test.each([
   ['ahead', 'DESC'],
   ['back', 'ASC'],

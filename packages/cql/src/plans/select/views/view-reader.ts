@@ -116,9 +116,12 @@ export class ViewReader implements TableReader {
   ): Promise<RowPage> {
     const { table: view, isReverse } = read
     const terms = passed ? spansFrom(all, boundPast(passed, isReverse), isReverse) : all
+    // A stale posting may name a row that now lies between the read's tokens and `OVERSIZED`.
+    const end = all.findLast((span) => span !== OVERSIZED)?.[1]
     const isWanted = ({ term, clustering }: ViewKey) =>
       term >= terms[0]![0] &&
       term < terms.at(-1)![1] &&
+      (term < end! || term === OVERSIZED_TERM) &&
       isInRanges(view.clustering, read.ranges, clustering)
     const rowsMax = Math.min(read.rowsMax, PAGE_ROWS_MAX)
     const { memory } = this.execution
