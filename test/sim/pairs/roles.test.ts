@@ -2,6 +2,7 @@
 import { SECRET } from '../../../packages/backup/test/restore/world'
 import type { LaneClusterOptions } from '../../../packages/server/test/lanes/lane-cluster'
 import { deepTest } from '../../tiers'
+import { putBack } from '../damage/damages'
 import { Stage } from './stage'
 
 const MEMBERSHIP = { kind: 'role', prefix: 'readers' } as const
@@ -92,6 +93,26 @@ test('roles: the only voter accepts an old copy while the other node is down', a
     await stage.sleep(5_000)
     await stage.client.access.addUser('meanwhile').catch(() => {})
     await stage.lanes.startLane(1, 0)
+    await expectRevoked(stage)
+  })
+})
+
+test("roles: the only voter's machine gets an old copy: all its lanes start", async () => {
+  await using stage = await withRole([2, 2])
+  const { lanes } = stage
+  await stage.run(async () => {
+    const voter = lanes.node(0).leadsVoters ? 0 : 1
+    const start = () => Promise.all([0, 1].map((lane) => lanes.startLane(voter, lane)))
+    const copies = stage.copy(voter)
+    await revoke(stage)
+    await stage.sleep(25_000)
+    lanes.kill(voter)
+    for (const [lane, copy] of copies.entries()) putBack(stage.disk(voter, lane), copy)
+    await start()
+    // Both lanes stop. At its next start, lane 1 waits for the leader's map before it listens.
+    await stage.sleep(2_000)
+    stage.accept(voter)
+    await start()
     await expectRevoked(stage)
   })
 })

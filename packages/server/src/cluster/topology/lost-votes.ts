@@ -30,8 +30,10 @@ export async function relearnVotes(
   // once all members have said that they have no newer one.
   if (isOnlyVoter(view.map, own)) {
     const next = { epoch: view.map.epoch + 1 }
+    // A silent lane of this machine may come from the same old copy, and wait for the leader's map.
+    const isExcused = (seat: number) => view.isOnOwnMachine(seat) && !view.isOneMachine
     const ask = (seat: number) =>
-      calls.call(view.peers[seat], 'has-map', next, TIMEOUT_MS).catch(() => undefined)
+      calls.call(view.peers[seat], 'has-map', next, TIMEOUT_MS).catch(() => !isExcused(seat))
     const answers = await Promise.all(view.everyone.filter((at) => at !== view.ownIndex).map(ask))
     const isNewest = answers.every((answer) => answer === false)
     if (isNewest && authority.hasLostState) await authority.recover(view.map)
