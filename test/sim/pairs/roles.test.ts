@@ -1,5 +1,6 @@
 /** A revoked role beside self-repair, lanes, moves and full disks. */
 import { SECRET } from '../../../packages/backup/test/restore/world'
+import { Authority } from '../../../packages/server/src/cluster/topology/authority'
 import type { LaneClusterOptions } from '../../../packages/server/test/lanes/lane-cluster'
 import { deepTest } from '../../tiers'
 import { putBack } from '../damage/damages'
@@ -129,6 +130,31 @@ test('roles: two voters accept the loss of their state, and the third has missed
     for (const machine of [0, 1]) stage.accept(machine)
     await Promise.all([stage.lose(0, 0, 'raft'), stage.lose(1, 0, 'raft'), lanes.startLane(2, 0)])
     await stage.sleep(10_000)
+    await expectRevoked(stage)
+  })
+})
+
+test('roles: a leader is cut off as it continues from a newer map: it leads alone', async () => {
+  await using stage = await withRole([1, 1, 1])
+  const { lanes } = stage
+  await stage.run(async () => {
+    lanes.kill(2)
+    await stage.sleep(6_000)
+    await revoke(stage)
+    await stage.sleep(2_000)
+    for (const machine of [0, 1]) lanes.kill(machine)
+    for (const machine of [0, 1]) stage.accept(machine)
+    await Promise.all([stage.lose(0, 0, 'raft'), stage.lose(1, 0, 'raft'), lanes.startLane(2, 0)])
+    const recover = jest.spyOn(Authority.prototype, 'recover')
+    await stage.until(() => recover.mock.calls.length > 0, 0.1)
+    const { members, voters } = recover.mock.calls[0]![0]
+    recover.mockRestore()
+    const { address } = members.find(({ id }) => id === voters[0])!
+    const leader = lanes.cluster.contactPoints.indexOf(address)
+    lanes.cluster.partition([[leader], [0, 1, 2].filter((each) => each !== leader)])
+    await stage.sleep(20_000)
+    expect([0, 1, 2].filter((each) => lanes.node(each).leadsVoters)).toEqual([leader])
+    lanes.cluster.heal()
     await expectRevoked(stage)
   })
 })

@@ -16,7 +16,7 @@ import { confirmMap } from '../topology/confirm-map'
 import { afterLostVoters } from '../topology/map-change'
 import type { Membership } from '../topology/membership'
 import type { NodeIdentity } from '../topology/node-identity'
-import { votersOf } from '../topology/voters'
+import { isOnlyVoter, votersOf } from '../topology/voters'
 import { endHoldsAfterLoss } from './backups/tombstone-holds'
 import type { LevelRaiser } from './feature-level-raiser'
 import { acceptLossCommand, describePastLosses } from './plan/losses'
@@ -105,24 +105,32 @@ export class VoterRecovery {
    * Called while this node leads, and has a newer map than its log. If most voters confirm the
    * log's map, they have lost committed changes, as after `accept-damage`. The leader then
    * continues from the newer map. Otherwise it would reuse epochs, and undo revocations.
+   *
+   * It first becomes the only voter through Raft. If it were cut off just after it has continued,
+   * the others could otherwise elect a leader that does the same.
    */
   catchUp(view: ClusterView): void {
-    const { membership, calls, identity, logger } = this.parts
-    const { authority } = membership.changes
-    const { epoch } = view.map
-    const logged = authority.map!.epoch
-    if (epoch <= logged) return
-    this.catchingUp ??= confirmMap(view, { authority, calls }, logged)
-      .then(async (isLost) => {
-        if (!isLost || !authority.isLeader || membership.latest !== view.map) return
-        await authority.recover(afterLostVoters(view.map, { epoch, voters: [identity.nodeId] }))
-        logger.warn('the voters have lost changes, and continue from the newest map', { epoch })
-      })
+    this.catchingUp ??= this.stepToward(view)
       // The next tick tries again.
       .catch(() => {})
       .finally(() => {
         this.catchingUp = undefined
       })
+  }
+
+  private async stepToward(view: ClusterView): Promise<void> {
+    const { membership, calls, identity, logger } = this.parts
+    const { authority } = membership.changes
+    const { epoch } = view.map
+    const logged = authority.map!.epoch
+    if (epoch <= logged || authority.isChangingVoters || membership.latest !== view.map) return
+    const voters = [identity.nodeId]
+    if (authority.voters.join() === identity.nodeId) {
+      await authority.recover(afterLostVoters(view.map, { epoch, voters }))
+      logger.warn('the voters have lost changes, and continue from the newest map', { epoch })
+    } else if ((await confirmMap(view, { authority, calls }, logged)) && authority.isBehind) {
+      authority.tendVoters(voters)
+    }
   }
 
   private readonly begin = async ({ map }: ClusterView): Promise<void> => {
@@ -165,7 +173,7 @@ export class VoterRecovery {
     const voters = votersOf(map)
     const lost = voters.filter((id) => !view.isLive(view.seatOf(id)))
     // The only voter may wait for a dead member: see `relearnVotes`.
-    const isWaiting = voters.length === 1 && membership.changes.authority.hasLostState
+    const isWaiting = isOnlyVoter(map, identity.nodeId) && membership.changes.authority.hasLostState
     if (lost.length * 2 < voters.length && !isWaiting) {
       logger.warn('nothing to recover: most voters answer', { voters: voters.length })
       return
