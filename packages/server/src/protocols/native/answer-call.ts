@@ -12,6 +12,11 @@ import type { Link } from '../../base/transport/link'
 
 /** A result up to this size is always sent, because a refusal would need as much memory. */
 const SMALL_BYTES = 256
+/**
+ * The same for a call that has changed data, whose refusal would hide its outcome. A single scan
+ * can hold all of a small node's budget for a connection.
+ */
+const SMALL_CHANGE_BYTES = 4 * 1024
 /** The maximum size of a result. The receiver closes the connection if a frame is too large. */
 const RESULT_BYTES_MAX = VALUE_BYTES_MAX + FRAME_OVERHEAD_BYTES / 2
 /**
@@ -60,6 +65,7 @@ function refusalOf(
     const message = `the answer has ${bytes} bytes, and at most ${RESULT_BYTES_MAX} can be sent`
     return new CassioError('CASSIO_VALUE_TOO_LARGE', message, { applied })
   }
+  if (applied !== 'none' && bytes <= SMALL_CHANGE_BYTES) return undefined
   if (link.hasBudgetFor(bytes)) return undefined
   // Callers retry after CASSIO_OVERLOADED, so that code is only for calls that changed nothing.
   const code = applied === 'none' ? 'CASSIO_OVERLOADED' : 'CASSIO_FAILED'
