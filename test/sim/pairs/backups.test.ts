@@ -11,10 +11,13 @@ async function expectRestored(stage: Stage): Promise<void> {
   await fresh.run(stage.expectKeys(fresh.client))
 }
 
-async function acceptEmptyStore(stage: Stage): Promise<void> {
-  stage.accept(0)
-  await stage.run(stage.lose(0, 0, 'MANIFEST'))
+/** Empties the voter's store, since a cut of one replica needs the voter. @returns its machine. */
+async function acceptEmptyStore(stage: Stage): Promise<number> {
+  const voter = stage.lanes.node(0).leadsVoters ? 0 : 1
+  stage.accept(voter)
+  await stage.run(stage.lose(voter, 0, 'MANIFEST'))
   await stage.lanes.cluster.advance(3_000)
+  return voter
 }
 
 test('backups: one of two replicas is empty after accept-damage: the other one is read', async () => {
@@ -26,8 +29,7 @@ test('backups: one of two replicas is empty after accept-damage: the other one i
 
 test('backups: only an incomplete replica answers: no cut is made', async () => {
   await using stage = await Stage.start({ cores: [1, 1], node: RF_2 })
-  await acceptEmptyStore(stage)
-  stage.lanes.kill(1)
+  stage.lanes.kill(1 - (await acceptEmptyStore(stage)))
   await stage.lanes.cluster.advance(3_000)
   const cut = takeCut(stage.client, stage.lanes.cluster.clientPorts())
   await expect(stage.run(cut)).rejects.toThrow('incomplete after accept-damage')

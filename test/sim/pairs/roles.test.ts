@@ -70,12 +70,13 @@ test('roles: a node has lost its map, and asks a deposed leader: it waits for a 
 test('roles: the only voter gets a copy from before a revocation, without writes since', async () => {
   await using stage = await withRole([1, 1])
   await stage.run(async () => {
-    const copy = stage.copy(0)
+    const voter = stage.lanes.node(0).leadsVoters ? 0 : 1
+    const copy = stage.copy(voter)
     await revoke(stage)
     await stage.sleep(25_000)
-    await expect(stage.rollBack(0, copy)).rejects.toThrow('old copy')
-    stage.accept(0)
-    await stage.lanes.startLane(0, 0)
+    await expect(stage.rollBack(voter, copy)).rejects.toThrow('old copy')
+    stage.accept(voter)
+    await stage.lanes.startLane(voter, 0)
     await expectRevoked(stage)
   })
 })
@@ -83,22 +84,23 @@ test('roles: the only voter gets a copy from before a revocation, without writes
 test('roles: the only voter accepts an old copy while the other node is down', async () => {
   await using stage = await withRole([1, 1])
   await stage.run(async () => {
-    const copy = stage.copy(0)
+    const voter = stage.lanes.node(0).leadsVoters ? 0 : 1
+    const copy = stage.copy(voter)
     await revoke(stage)
     await stage.client.set('key', 1)
     await stage.sleep(25_000)
-    await expect(stage.rollBack(0, copy)).rejects.toThrow('old copy')
-    stage.lanes.kill(1)
-    stage.accept(0)
-    await stage.lanes.startLane(0, 0)
+    await expect(stage.rollBack(voter, copy)).rejects.toThrow('old copy')
+    stage.lanes.kill(1 - voter)
+    stage.accept(voter)
+    await stage.lanes.startLane(voter, 0)
     await stage.sleep(5_000)
     await stage.client.access.addUser('meanwhile').catch(() => {})
-    await stage.lanes.startLane(1, 0)
+    await stage.lanes.startLane(1 - voter, 0)
     await expectRevoked(stage)
   })
 })
 
-test("roles: the only voter's machine gets an old copy: all its lanes start", async () => {
+deepTest("roles: the only voter's machine gets an old copy: all its lanes start", async () => {
   await using stage = await withRole([2, 2])
   const { lanes } = stage
   await stage.run(async () => {
