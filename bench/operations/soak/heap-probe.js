@@ -1,8 +1,14 @@
 /**
  * Is loaded into a node by `--require`, so that it works with every release. On SIGUSR2 it collects
- * the main thread's garbage, and prints the memory that is left as a line of JSON.
+ * the main thread's garbage, and writes the memory that is left to a file. A lane has no output.
  */
+const { writeFileSync } = require('node:fs')
+const { tmpdir } = require('node:os')
+const { join } = require('node:path')
 const { isMainThread } = require('node:worker_threads')
+
+/** @param {number} pid */
+const reportPath = (pid) => join(tmpdir(), `cassio-heap-${pid}.json`)
 
 let collect
 
@@ -11,7 +17,9 @@ function report() {
   collect()
   // V8 frees buffers in the background, and waits for that when the next collection begins.
   collect({ type: 'minor' })
-  console.log(JSON.stringify(process.memoryUsage()))
+  writeFileSync(reportPath(process.pid), JSON.stringify(process.memoryUsage()))
 }
 
 if (isMainThread) process.on('SIGUSR2', report)
+
+module.exports = { reportPath }

@@ -1,10 +1,10 @@
 /**
- * Three nodes serve BullMQ, expiring keys and CQL rows, a mirror, SQL and backups at steady rates.
+ * Three nodes serve BullMQ, expiring keys and indexed CQL rows, a mirror, SQL and backups.
  * In the middle of each period the first or the second node restarts, after SIGTERM or SIGKILL.
  * The third runs throughout, so that a slow leak shows (memory.js).
  *
  *   npm run bench -- soak [--small] [--minutes 60] [--periods 6] [--only bullmq,sql]
- *     [--repository DIRECTORY] [--out bench/results/soak] [--json]
+ *     [--cores 1] [--repository DIRECTORY] [--out bench/results/soak] [--json]
  *
  * --repository: runs the nodes and backups of another built checkout, under this one's load.
  *
@@ -18,6 +18,7 @@
 const { AssertionError } = require('node:assert')
 const { setTimeout: sleep } = require('node:timers/promises')
 const { CassioClient } = require('../../../packages/client')
+const { HOSTS, untilShared } = require('../../cluster/cores/machines')
 const { describeMachine } = require('../../common/machine')
 const { number, table } = require('../../common/markdown')
 const { NodeProcess } = require('../../common/node-process')
@@ -27,10 +28,6 @@ const { PROGRAMS } = require('./programs')
 const { LIMITS, rowsOf } = require('./trends')
 
 const MIB = 2 ** 20
-/** Cassandra's driver uses only one node of each IP address. */
-const HOSTS = ['127.0.0.1', '127.0.0.2', '127.0.0.3']
-/** The memory that docs/operating/sizing.md begins with. By default it depends on the machine. */
-const NODE_FLAGS = ['--total-memory-bytes', '1GiB']
 /** The nodes and signals of the restarts. BullMQ's producer and a worker use these two nodes. */
 const RESTARTS = [
   [0, 'SIGTERM'],
@@ -50,10 +47,15 @@ const values = readFlags({
   minutes: { type: 'string' },
   periods: { type: 'string' },
   only: { type: 'string' },
+  cores: { type: 'string' },
 })
+const cores = Number(values.cores ?? 1)
+/** Each lane has the memory that docs/operating/sizing.md begins with. */
+const NODE_FLAGS = ['--total-memory-bytes', `${cores}GiB`]
+if (cores > 1) NODE_FLAGS.push('--cores', `${cores}`)
 const periodCount = Number(values.periods ?? (values.small ? 1 : 6))
 const periodMs = (Number(values.minutes ?? (values.small ? 0.03 : 60)) * 60_000) / periodCount
-const COMMAND = ['minutes', 'periods', 'only']
+const COMMAND = ['minutes', 'periods', 'only', 'cores']
   .filter((flag) => values[flag] !== undefined)
   .reduce((command, flag) => `${command} --${flag} ${values[flag]}`, 'npm run bench -- soak')
 
@@ -102,6 +104,7 @@ async function soak(nodes, directory) {
   await Promise.all(nodes.map((node, i) => node.start(i === 2 ? { env: PROBE_ENV } : {})))
   const client = new CassioClient({ contactPoints: nodes.map(({ address }) => address) })
   await client.connect()
+  await untilShared(client, cores)
   const names = values.only?.split(',') ?? Object.keys(PROGRAMS)
   const unknown = names.find((name) => !Object.hasOwn(PROGRAMS, name))
   if (unknown !== undefined) throw new Error(`--only knows ${Object.keys(PROGRAMS).join(', ')}`)
@@ -248,6 +251,7 @@ function markdownOf(results) {
   return `${parts.filter((part) => part !== '').join('\n\n')}\n`
 }
 
+// Cassandra's driver uses only one node of each IP address.
 const options = { repository: values.repository, hosts: HOSTS, flags: NODE_FLAGS }
 NodeProcess.use(HOSTS.length, options, soak).then((results) => {
   printReport(values, markdownOf(results), results)

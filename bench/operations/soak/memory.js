@@ -7,8 +7,9 @@
  * - growth of a budget that holds only work in progress;
  * - a budget above its share of the node's memory.
  */
-const { on } = require('node:events')
-const { createInterface } = require('node:readline')
+const { existsSync, readFileSync, rmSync } = require('node:fs')
+const { setTimeout: sleep } = require('node:timers/promises')
+const { reportPath } = require('./heap-probe')
 const { LIMITS } = require('./trends')
 
 const MIB = 2 ** 20
@@ -27,24 +28,29 @@ const sum = (numbers) => numbers.reduce((total, each) => total + each, 0)
 const usedBy = (budgets) => sum(budgets.map(({ bytes }) => bytes))
 
 /** Makes a process collect its garbage, and returns its `process.memoryUsage()`. */
-async function collectedMemoryOf(child) {
-  const lines = createInterface({ input: child.stdout })
-  child.kill('SIGUSR2')
-  try {
-    for await (const [line] of on(lines, 'line', { signal: AbortSignal.timeout(PROBE_MS_MAX) })) {
-      if (line.startsWith('{"rss"')) return JSON.parse(line)
-    }
-  } finally {
-    lines.close()
-    child.stdout.resume()
+async function collectedMemoryOf({ pid }) {
+  const path = reportPath(pid)
+  rmSync(path, { force: true })
+  process.kill(pid, 'SIGUSR2')
+  for (let waitedMs = 0; waitedMs < PROBE_MS_MAX; waitedMs += 20) {
+    await sleep(20)
+    const text = existsSync(path) ? readFileSync(path, 'utf8') : ''
+    if (!text.endsWith('}')) continue
+    rmSync(path)
+    return JSON.parse(text)
   }
+  throw new Error(`the process ${pid} has not reported its memory`)
 }
 
-/** Returns `{ name, bytes, bytesMax }` for each budget in the text of a node's metrics. */
+/** Returns `{ name, bytes, bytesMax }` for each budget in a node's metrics, over all its lanes. */
 function budgetsIn(metrics) {
   const byLabel = (name) => {
-    const lines = metrics.matchAll(new RegExp(`^cassiopeia_${name}{\\w+="(\\w+)"} (.*)`, 'gm'))
-    return Object.fromEntries([...lines].map(([, label, value]) => [label, Number(value)]))
+    const line = new RegExp(`^cassiopeia_${name}{.*?\\b(?!lane=)\\w+="(\\w+)".*} (.*)`, 'gm')
+    const totals = {}
+    for (const [, label, value] of metrics.matchAll(line)) {
+      totals[label] = (totals[label] ?? 0) + Number(value)
+    }
+    return totals
   }
   const shares = byLabel('memory_share_bytes')
   // Releases up to 0.5.0 report only the store's use.
@@ -75,8 +81,10 @@ async function measureMemory(lasting, others) {
   const outside = await Promise.all(
     others.map(async (node) => node.usage().residentBytes - usedBy(await budgetsOf(node))),
   )
+  const lanes = await Promise.all(lasting.servingPids().map((pid) => collectedMemoryOf({ pid })))
+  const totals = Object.keys(lanes[0]).map((name) => [name, sum(lanes.map((lane) => lane[name]))])
   return [
-    ...figuresOfMemory(await collectedMemoryOf(lasting.child), await budgetsOf(lasting)),
+    ...figuresOfMemory(Object.fromEntries(totals), await budgetsOf(lasting)),
     ['larger other node outside its budgets, MiB', Math.max(...outside) / MIB, LIMITS.memory],
   ]
 }

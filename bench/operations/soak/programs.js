@@ -16,6 +16,8 @@ const { expiring, TTL_MS } = require('./expiring')
 const ROWS_PER_PARTITION = 100
 /** One in this many rows is written with a condition. */
 const ROWS_PER_CONDITION = 10
+/** One in this many rows is read by the index. */
+const ROWS_PER_INDEXED_READ = 7
 const MIRRORED_KEYS = 1_000
 const ACCOUNTS = 100
 /** BullMQ gives the jobs of a lost connection to another worker within a minute. */
@@ -75,17 +77,23 @@ async function expiringRows({ nodes }) {
   const replication = "{'class': 'SimpleStrategy', 'replication_factor': 3}"
   await driver.execute(`CREATE KEYSPACE soak WITH replication = ${replication}`)
   await driver.execute(`
-    CREATE TABLE soak.events (part int, n int, body blob, PRIMARY KEY (part, n))
+    CREATE TABLE soak.events (part int, n int, name text, body blob, PRIMARY KEY (part, n))
     WITH default_time_to_live = ${TTL_MS / 1_000} AND gc_grace_seconds = 0`)
-  const execute = (text, n, ...more) =>
-    driver.execute(text, [Math.floor(n / ROWS_PER_PARTITION), n, ...more], { prepare: true })
-  const insert = 'INSERT INTO soak.events (part, n, body) VALUES (?, ?, ?)'
-  const select = 'SELECT body FROM soak.events WHERE part = ? AND n = ?'
+  await driver.execute('CREATE INDEX ON soak.events (name)')
+  const execute = (text, ...values) => driver.execute(text, values, { prepare: true })
+  const keyOf = (n) => [Math.floor(n / ROWS_PER_PARTITION), n]
+  const insert = 'INSERT INTO soak.events (part, n, name, body) VALUES (?, ?, ?, ?)'
+  const select = (n) =>
+    n % ROWS_PER_INDEXED_READ === 0
+      ? execute('SELECT body FROM soak.events WHERE name = ?', `event ${n}`)
+      : execute('SELECT body FROM soak.events WHERE part = ? AND n = ?', ...keyOf(n))
   return expiring({
     perSecond: 20,
-    write: (n, value) =>
-      execute(n % ROWS_PER_CONDITION === 0 ? `${insert} IF NOT EXISTS` : insert, n, value),
-    read: async (n) => (await execute(select, n)).first()?.body,
+    write(n, value) {
+      const text = n % ROWS_PER_CONDITION === 0 ? `${insert} IF NOT EXISTS` : insert
+      return execute(text, ...keyOf(n), `event ${n}`, value)
+    },
+    read: async (n) => (await select(n)).first()?.body,
     close: () => driver.shutdown(),
   })
 }
