@@ -1,10 +1,11 @@
 /**
  * The processor time that nodes need for a request, beside those of another version. Both clusters
  * run from the start and take many short turns, so this shows smaller differences than `compare`.
- * Two processes of one version can differ by a few percent in all their turns. `--starts` therefore
- * repeats the turns with new processes. With `--together`, both clusters share the first core and
- * get their load at the same time, from the second. A change of the machine's speed then affects
- * both alike, but rates say nothing. It needs `taskset`.
+ * The cluster that is started and warmed up first can cost a seventh more in all its turns. So give
+ * an even number of `--starts`: each has new processes, and the versions take turns to be first.
+ * With `--together`, both clusters share the first core and get their load at the same time, from
+ * the second. A change of the machine's speed then affects both alike, but rates say nothing. It
+ * needs `taskset`.
  *
  *   npm run bench -- versions --repository DIRECTORY [--small] [--turns 15] [--starts 1]
  *     [--nodes 1,3] [--only set,increment] [--together] [--out bench/results/versions] [--json]
@@ -46,8 +47,8 @@ async function timed(nodes, load) {
 }
 
 /** `turns` has the microseconds of a request, and `rates` the requests a second, in pairs. */
-async function takeTurns(work, clusters) {
-  const loads = await Promise.all(clusters.map((each, i) => work.open(each, repositories[i], size)))
+async function takeTurns(work, clusters, order) {
+  const loads = await Promise.all(clusters.map((each, i) => work.open(each, order[i], size)))
   const turnOf = (i) => timed(clusters[i], loads[i])
   const warmMs = [0, 0]
   if (!values.small) for (const i of [0, 1]) warmMs[i] = await untilSteady(() => turnOf(i))
@@ -57,7 +58,8 @@ async function takeTurns(work, clusters) {
     for (const i of [turn % 2, 1 - (turn % 2)]) {
       pair[i] = values.together ? turnOf(i) : await turnOf(i)
     }
-    pairs.push(await Promise.all(pair))
+    const results = await Promise.all(pair)
+    pairs.push(order === repositories ? results : results.reverse())
   }
   await Promise.all(loads.map((each) => each.close()))
   const figures = (name) => pairs.map((pair) => pair.map((each) => each[name]))
@@ -65,7 +67,8 @@ async function takeTurns(work, clusters) {
   return { nodes, work: name, turns: figures('micros'), rates: figures('rate'), warmMs }
 }
 
-function measure(count) {
+/** @param order `repositories`, or a reversed copy. */
+function measure(count, order) {
   const flags = ['--sync', count === 1 ? 'periodic' : 'group']
   const through = values.together ? ['taskset', '-c', '0'] : []
   const withCluster = (repository, use) =>
@@ -79,18 +82,19 @@ function measure(count) {
     const rows = []
     for (const work of WORKS.filter(isChosen)) {
       console.error(work.name)
-      rows.push(await takeTurns(work, clusters))
+      rows.push(await takeTurns(work, clusters, order))
     }
     return rows
   }
-  return withCluster(ROOT, (ours) => withCluster(repositories[1], (other) => compare(ours, other)))
+  return withCluster(order[0], (first) => withCluster(order[1], (next) => compare(first, next)))
 }
 
 /** Measures with new processes several times, and joins the turns of each work. */
 async function measureStarts(count) {
-  const rows = await measure(count)
+  const rows = await measure(count, repositories)
   for (let start = 1; start < Number(values.starts); start += 1) {
-    for (const [i, { turns, rates }] of (await measure(count)).entries()) {
+    const order = start % 2 === 0 ? repositories : repositories.toReversed()
+    for (const [i, { turns, rates }] of (await measure(count, order)).entries()) {
       rows[i].turns.push(...turns)
       rows[i].rates.push(...rates)
     }
