@@ -102,7 +102,8 @@ test('restore: the answer to its change of users is lost: a later removal stays'
   const spy = jest.spyOn(Dispatcher.prototype, 'submit')
   spy.mockImplementation(async function (this: Dispatcher, call) {
     const answer = await submit.call(this, call)
-    if ((call.body as Internal).params?.do !== 'restore-users') return answer
+    const { method, params } = call.body as Internal
+    if (method !== 'access' || params.do !== 'restore-users') return answer
     spy.mockRestore()
     await access.removeUser('ann')
     throw new CassioError('CASSIO_TIMEOUT', 'the answer is lost', { applied: 'unknown' })

@@ -1,5 +1,6 @@
 import type { ClusterMap, MoveReport, ReplicaRow } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '../../../src'
+import { VoterRecovery } from '../../../src/cluster/members/recovery'
 import { GoalRows } from '../../../src/cluster/topology/goal-rows'
 import { allRows, applyChange } from '../../../src/cluster/topology/map-change'
 import type { Membership } from '../../../src/cluster/topology/membership'
@@ -15,6 +16,8 @@ export class ManualRebalancer {
   isPaused = false
 
   constructor(private readonly cluster: SimulatedCluster) {
+    // These maps bypass Raft, so the real leader would conclude that the voters have lost them.
+    jest.spyOn(VoterRecovery.prototype, 'catchUp').mockReturnValue()
     this.map = this.running()[0]!.map
     this.listen()
   }
