@@ -475,10 +475,10 @@ export async function mapOfOnlyVoter(
 /**
  * Returns a term or index above that of every other voter. This node's value (`own`) may be 0, or
  * may predate earlier recoveries, which have raised the other voters' values. But each recovery
- * removed a node, so there were at most `removed.length` recoveries.
+ * raised the epoch. Earlier releases counted the removed nodes instead, which may be more.
  */
-function aheadOfVoters(own: number, { removed }: ClusterMap): number {
-  return Math.max(own + RECOVERY_STEP, 2 * RECOVERY_STEP * removed.length)
+function aheadOfVoters(own: number, { epoch, removed }: ClusterMap): number {
+  return Math.max(own + RECOVERY_STEP, 2 * RECOVERY_STEP * (epoch + removed.length))
 }
 
 /** Applies a command to the map. Every voter ignores an invalid change in the same way. */

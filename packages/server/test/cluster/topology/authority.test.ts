@@ -66,20 +66,23 @@ it('authority: the majority is lost for good: the recovered node decides alone, 
   expect([again.isLeader, again.voters]).toEqual([true, [id]])
 })
 
-it('authority: a second recovery, on a node that was no voter: is ahead of the first one', async () => {
+it.each([
+  ['removes a node', 1],
+  ['only continues from a newer map', 0],
+])('authority: each recovery %s: one without Raft state is ahead of all', async (_, removed) => {
   const simulation = new Simulation({ seed: 3 })
   const owner = { onDecided() {}, onRaftMessage() {}, onOutdated() {}, onFatal() {} }
-  let map = makeMap('abcd')
-  const termAfterLoss = async (): Promise<number> => {
-    const members = map.members.slice(1)
-    const { id } = members[0]!
-    const { ports } = simulation.process(id, { host: `${id}.invalid` })
+  let map = makeMap('abcde')
+  const recoverOn = async (id: string, lost: number): Promise<number> => {
+    const { ports } = simulation.process(`${id}${map.epoch}`, { host: `${id}${map.epoch}.invalid` })
     await simulation.run(ports.disk.makeDirectory('/data'))
     const authority = new Authority(id, '/data/raft', owner, ports)
+    const members = map.members.slice(lost)
     map = applyChange(map, { epoch: map.epoch, members, voters: [id] })
     await simulation.run(authority.recover(map))
     return authority.term
   }
-  const first = await termAfterLoss()
-  expect(await termAfterLoss()).toBeGreaterThan(first + 100_000)
+  const { id } = map.members.at(-1)!
+  const first = await recoverOn(id, removed)
+  expect(await recoverOn(id, removed)).toBeGreaterThan(first + 100_000)
 })
