@@ -91,6 +91,11 @@ export class PeerLink implements LinkOwner {
    * to other nodes.
    */
   isLeaving = false
+  /**
+   * The epoch that the peer had when this node reached it after a start or a lost connection. 0
+   * once this node follows the users of that map without having stored it: see `isLive` of the view.
+   */
+  epochAtReturn = 0
   /** The peer's index in the cluster map; -1 until it is known. */
   member = -1
   /** The node id from the latest handshake. It is kept while the connection is down. */
@@ -428,6 +433,7 @@ export class PeerLink implements LinkOwner {
     this.knowsGroups = welcome.knowsGroups === true
     this.takesDifferences = welcome.takesDifferences === true
     invariant(!this.open, 'a connection has one handshake')
+    if (!this.isResting) this.epochAtReturn = welcome.epoch ?? 0
     this.open = true
     this.isResting = false
     this.neededUntilMs = this.ports.time.nowMs

@@ -242,6 +242,13 @@ export class AccessControl implements LoginOwner {
       throw new CassioError('CASSIO_FORBIDDEN', 'a token cannot get another token', { advice })
     }
     caller.check(name === caller.user ? 'login' : 'users', 'token')
+    if (this.directory.hasLeakedPassword(caller.principal)) {
+      caller.note('refusal', 'token', { need: 'password' }, 'CASSIO_FORBIDDEN')
+      const message = "this connection's password was removed, and the user's tokens were revoked"
+      throw new CassioError('CASSIO_FORBIDDEN', message, {
+        advice: 'Log in with the new password.',
+      })
+    }
     if (!(ttlMs >= 1 && ttlMs <= TOKEN_LIFE_MS_MAX)) {
       throw new CassioError('CASSIO_INVALID', 'a token must expire within ten years')
     }

@@ -61,6 +61,8 @@ export type Principal =
       readonly method: 'password' | 'certificate'
       readonly user: string
       readonly sinceEpoch: number
+      /** The hash of the password, and the user's `tokenEpoch` at the login. */
+      readonly proof?: { readonly hash: Buffer; readonly tokenEpoch: number }
     }
   | { readonly method: 'token'; readonly user: string; readonly token: Token }
 
@@ -99,6 +101,18 @@ export class UserDirectory {
       return `the user ${user.name} may not log in by a certificate`
     }
     return this.permissionsOf(user)
+  }
+
+  /**
+   * Whether the caller's password was removed and its tokens were revoked, as after a leak. Its
+   * connection stays open, but a new token would outlast it.
+   */
+  hasLeakedPassword(principal: Principal): boolean {
+    const proof = 'proof' in principal ? principal.proof : undefined
+    const user = this.find(principal.user)
+    if (proof === undefined || user === undefined) return false
+    const isRemoved = !user.passwords.some((each) => proof.hash.equals(each))
+    return isRemoved && user.tokenEpoch !== proof.tokenEpoch
   }
 
   private judgeToken(token: Token, user: User, origin: Origin, nowMs: number) {

@@ -58,5 +58,6 @@ export function comparePassword(
 
 function principalOf(user: User | undefined, hash: Buffer): Principal | undefined {
   if (!user?.isEnabled || !user.passwords.some((each) => proofMatches(each, hash))) return undefined
-  return { method: 'password', user: user.name, sinceEpoch: user.sinceEpoch }
+  const { name, sinceEpoch, tokenEpoch } = user
+  return { method: 'password', user: name, sinceEpoch, proof: { hash, tokenEpoch } }
 }

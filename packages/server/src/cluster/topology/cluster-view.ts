@@ -339,7 +339,9 @@ export class ClusterView {
   isLive(member: number): boolean {
     if (member === this.ownIndex) return true
     const peer = this.peers[member]
-    return peer?.isUsable === true && !peer.isLeaving && !this.suspected[member]!
+    if (peer?.isUsable !== true || peer.isLeaving || this.suspected[member]) return false
+    // This node may have missed a revocation. It must not serve that user with the help of a quorum.
+    return peer.epochAtReturn <= this.map.epoch || this.map.access === undefined
   }
 
   /** Which of these members are live, as bits in the order of `members`. */

@@ -503,6 +503,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
 
   onUnstoredMap(map: ClusterMap): void {
     this.owner.onUnstoredMap(map)
+    for (const peer of this.peers) if (peer.epochAtReturn <= map.epoch) peer.epochAtReturn = 0
   }
 
   onFatal(error: CassioError): void {

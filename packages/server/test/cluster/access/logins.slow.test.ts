@@ -59,6 +59,45 @@ describe('logins', () => {
       expect(() => login.checkKey('read', 'get', key('a'))).toThrow('was removed')
     }))
 
+  it.each(['restarted', 'cut off', 'cut off, with a full disk'])(
+    'logins: a node was %s while a token was revoked: it has no quorum until it knows that',
+    (fault) =>
+      withAccess(async (world, cluster) => {
+        await world.add('ryan', grant('read'))
+        const issued = await world.call<TokenAnswer>('token', { user: 'ryan', ttlMs: HOUR_MS })
+        if (fault === 'restarted') cluster.kill(2)
+        else cluster.partition([[0, 1], [2]])
+        if (fault.endsWith('full disk')) cluster.machine(2).disk.faults.quotaBytes = 0
+        await cluster.advance(15_000)
+        await world.edit({ do: 'revoke-token', id: issued.id })
+        cluster.heal()
+        await cluster.run(async () => {
+          if (fault === 'restarted') await cluster.restart(2)
+          const { context, access } = cluster.node(2)
+          const hasQuorum = ({ view } = context) =>
+            view!.everyone.filter((seat) => view!.isLive(seat)).length > 1
+          while (!hasQuorum()) await cluster.simulation.sleep(0.2)
+          expect(() => access.logIn({ password: issued.token }, ORIGIN)).toThrow('was revoked')
+        })
+      }),
+  )
+
+  it('tokens: a password is replaced: its open logins get tokens, unless those were revoked too', () =>
+    withAccess(
+      async (world) => {
+        await world.add('ryan')
+        const login = await world.logIn('ryan')
+        const issue = (caller = login) => world.call('token', { ttlMs: HOUR_MS }, caller)
+        const rules = [{ do: 'remove-passwords' }, { do: 'add-password', password: 'new' }] as const
+        await world.edit({ do: 'change-user', name: 'ryan', rules })
+        await issue()
+        await world.edit({ do: 'change-user', name: 'ryan', rules: [{ do: 'revoke-tokens' }] })
+        expect((await failure(issue())).code).toBe('CASSIO_FORBIDDEN')
+        await issue(await world.logIn('ryan', 'new'))
+      },
+      { nodes: 1 },
+    ))
+
   it('logins: level 0, and the leader has never seen a member: the first user is refused', () =>
     withAccess(
       async (world, cluster) => {
