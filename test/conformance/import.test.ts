@@ -123,6 +123,29 @@ describe('import: from a running Redis', () => {
     },
   )
 
+  testWith('redis-server')(
+    'consumer groups change after the last XADD, which Redis does not report: they are copied',
+    async () => {
+      await start()
+      for (const id of ['1-1', '2-1', '3-1']) await redis.ask('XADD', 'jobs', id, 'f', 'v')
+      await redis.ask('XGROUP', 'CREATE', 'jobs', 'workers', '0')
+      await redis.ask('XGROUP', 'CREATECONSUMER', 'jobs', 'workers', 'ann')
+      const run = importing(`redis://${address}`)
+      await until('changes are followed', () => run.stderr.includes('Now copying changes'))
+      await redis.ask('XREADGROUP', 'GROUP', 'workers', 'ann', 'COUNT', 2, 'STREAMS', 'jobs', '>')
+      await redis.ask('XACK', 'jobs', 'workers', '1-1')
+      await redis.ask('XGROUP', 'CREATE', 'jobs', 'auditors', '$')
+      run.signal('SIGINT')
+      expect((await run.exited).code).toBe(0)
+      for (const words of [
+        ['XINFO', 'GROUPS', 'jobs'],
+        ['XPENDING', 'jobs', 'workers'],
+      ]) {
+        expect(await ours.ask(...words)).toEqual(await redis.ask(...words))
+      }
+    },
+  )
+
   byTier(test.skip, testWith('redis-server'))(
     'collections above 4 MiB, and consumer groups of small and large streams: all is copied',
     async () => {

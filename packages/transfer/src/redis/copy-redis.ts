@@ -28,6 +28,8 @@ import {
  * 2. A *pass* lists all keys with SCAN, and copies each.
  * 3. A key that changes is copied again. The same key is never copied twice at the same time, so
  *    its last state wins (`KeyQueue`).
+ * 4. At the end all streams are copied again. Redis reports no change of a consumer group, such as
+ *    XREADGROUP, XACK or XCLAIM.
  *
  * Reports of changes may be lost when a connection breaks, or while no import runs. Another pass
  * then compares all keys with the cluster. To find deletions, that pass also asks Redis whether
@@ -97,6 +99,8 @@ export class RedisCopy {
   private readonly source: RedisSource
   private readonly retryPolicy: RetryPolicy
   private readonly work = new KeyQueue((...job) => this.attempt(...job))
+  /** The keys of the streams that were copied, as Latin-1. */
+  private readonly streams = new Set<string>()
   private feed: ChangeFeed | undefined
   private reportsChanges = true
   /** Whether keys may differ from Redis without a reported change, so that a pass is due. */
@@ -192,8 +196,12 @@ export class RedisCopy {
       return false
     }
     this.retryPolicy.succeeded()
+    for (const key of this.isFinishing ? [...this.streams] : []) {
+      await this.work.untilBelowLimit()
+      this.work.add(Buffer.from(key, 'latin1'), true)
+    }
     await this.work.done()
-    this.totals.upToMs = fromMs
+    if (this.isFinishing || this.streams.size === 0) this.totals.upToMs = fromMs
     onFollowed({ behindMs: clock.nowMs() - fromMs, changes: this.totals.changes })
     return true
   }
@@ -286,6 +294,9 @@ export class RedisCopy {
     const found = await this.source.read(key, reserve, takesPages(this.target))
     const name = prefixed(key, prefix) as Buffer
     const wasCopied = copied.has(key)
+    if (found && 'type' in found && found.type === 'stream')
+      this.streams.add(key.toString('latin1'))
+    else if (this.streams.size > 0) this.streams.delete(key.toString('latin1'))
     if (found === undefined || 'left' in found) {
       this.left.note(key, found?.left)
       // A key that Redis reports as MOVED or NOPERM may still exist unchanged, so keep its copy.

@@ -7,13 +7,15 @@ import { COLLECTION_TYPES, sourcePages } from './source-pages'
 import { SourceStream } from './source-stream'
 
 export interface SourceValue {
+  /** The answer of TYPE. */
+  readonly type: string
   readonly value: StoredValue
   /** Milliseconds since 1970 by the clock of this machine. */
   readonly expiresAtMs: number | undefined
 }
 
 /** A collection that is too large for one value. It has not been read yet. */
-export interface SourceCollection extends Pick<SourceValue, 'expiresAtMs'> {
+export interface SourceCollection extends Pick<SourceValue, 'type' | 'expiresAtMs'> {
   /** @throws RedisErrorReply, for example if the key is replaced meanwhile (`isReplaced`). */
   pages(): AsyncIterable<Buffer>
 }
@@ -114,7 +116,7 @@ export class RedisSource {
       if (!isCollection && type !== 'string') return { left: { what: 'type', type } }
       const paged =
         isCollection && mayPage
-          ? { expiresAtMs, pages: () => sourcePages(this, key, type) }
+          ? { type, expiresAtMs, pages: () => sourcePages(this, key, type) }
           : undefined
       if (paged !== undefined && (await this.sizeOf(key, type, bytes)) > WHOLE_BYTES_MAX) {
         await reserve(4 * PAGE_BYTES)
@@ -126,7 +128,7 @@ export class RedisSource {
       if (value === undefined) return undefined
       if (paged !== undefined && value.bytes.length > DATA_TYPE_BYTES_MAX) return paged
       if (value.bytes.length > VALUE_BYTES_MAX) return { left: { what: 'large' } }
-      return { value, expiresAtMs }
+      return { type, value, expiresAtMs }
     } catch (error) {
       const { word } = error as RedisErrorReply
       if (!(error instanceof RedisErrorReply)) throw error
