@@ -12,14 +12,18 @@ const READ_BYTES = 256 * 1024
 /** How many resumable upload ids are tried. After that, the upload runs without resuming. */
 const ATTEMPTS_MAX = 4
 
-/** Stores a file under a reproducible upload id, so that a repeated command resumes the upload. */
+/**
+ * Stores a file under a reproducible upload id, so that a repeated command resumes the upload.
+ * @param flags What else makes two commands differ. Each of them counts as an upload.
+ */
 export async function putResumable(
   put: (more: FilePutOptions) => Promise<FileInfo>,
   found: FoundFile,
+  flags: readonly string[] = [],
 ): Promise<FileInfo> {
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
     try {
-      return await put({ upload: uploadIdOf(found, attempt) })
+      return await put({ upload: uploadIdOf(found, flags, attempt) })
     } catch (error) {
       // Try the next id if refused: the file has changed, was deleted from the cluster, or is being
       // stored by another process.
@@ -62,15 +66,10 @@ export async function* readChunks(path: PathLike): AsyncGenerator<Buffer> {
  *
  * @param attempt The number of earlier ids whose uploads cannot be continued.
  */
-function uploadIdOf({ path, size, mtimeMs, ino }: FoundFile, attempt: number): string {
-  const what = JSON.stringify([
-    hostname(),
-    path,
-    size,
-    mtimeMs,
-    ino,
-    ...(attempt > 0 ? [attempt] : []),
-  ])
+function uploadIdOf(found: FoundFile, flags: readonly string[], attempt: number): string {
+  const { path, size, mtimeMs, ino } = found
+  const rest = attempt > 0 ? [...flags, attempt] : flags
+  const what = JSON.stringify([hostname(), path, size, mtimeMs, ino, ...rest])
   return createHash('sha256').update(what).digest('hex').slice(0, 32)
 }
 

@@ -47,13 +47,20 @@ export async function runPut(call: VerbCall): Promise<VerbOutcome> {
   const client = await connect()
   const progress = new FileProgress(call, size)
   const signal = transferSignal(call)
-  const options = { name, type, signal, onProgress: (bytes: number) => progress.update(bytes) }
+  // An upload that an earlier command has completed reports no progress.
+  let isRepeat = Boolean(size)
+  const onProgress = (bytes: number) => {
+    isRepeat = false
+    progress.update(bytes)
+  }
+  const options = { name, type, signal, onProgress }
+  const flags = input.text('name') || input.text('type') ? [name, type] : []
   const put = (more: FilePutOptions) => {
     return client.files.put(isPipe ? standardInput() : readChunks(path), { ...options, ...more })
   }
   let file: FileInfo
   try {
-    file = found === undefined ? await put({}) : await putResumable(put, found)
+    file = found === undefined ? await put({}) : await putResumable(put, found, flags)
   } catch (error) {
     if (signal.aborted && size !== undefined) {
       throw interrupted(call, undefined, 'interrupted; repeat the command to continue')
@@ -61,7 +68,9 @@ export async function runPut(call: VerbCall): Promise<VerbOutcome> {
     throw fileError(shown, error, 'Name a file that can be read.')
   }
   const { elapsedMs } = progress
-  if (isWatched) {
+  if (isRepeat) {
+    note('the same command has stored this file within a day, so this put is not counted again')
+  } else if (isWatched) {
     note(`stored ${formatBytes(file.size)} in ${formatDuration(elapsedMs)}`)
   }
   await print(file.key, { ...file, elapsedMs: Math.round(elapsedMs) })

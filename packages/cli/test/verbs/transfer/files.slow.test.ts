@@ -186,6 +186,14 @@ describe('transfer: put and fetch', () => {
     expect(second.trim()).toBe(createHash('sha256').update('two').digest('hex'))
   })
 
+  test('put: one file under two names counts twice; a repeated command says that it does not', async () => {
+    writeFileSync(join(directory, 'dump'), 'a dump')
+    const stored = String((await run('put @dump --name backup-7')).out).trim()
+    expect((await run('put @dump --name backup-8')).notes).toEqual([])
+    expect((await run('put @dump --name backup-8')).notes.join()).toContain('not counted again')
+    expect(await client.files.info(stored)).toMatchObject({ name: 'backup-8', references: 2 })
+  })
+
   test('put: the same file counts once, also after others have put and deleted it', async () => {
     writeFileSync(join(directory, 'once'), 'x'.repeat(10_000))
     const put = async () => JSON.parse(String((await run('put @once --json')).out))
