@@ -1,9 +1,10 @@
 import { CassioError } from '@cassiopeia/protocol'
 import { ttlOf } from '../call-options'
 import type { Key } from '../keys/keys'
+import { Barriers } from './barriers'
 import type { CoordinationClient } from './coordination-client'
 import { Gate } from './gate'
-import { EMPTY, isAdmitted, isLine, isWithin, type LockLine } from './line'
+import { isAdmitted, isLine, isWithin, type LockLine } from './line'
 import {
   type Held,
   type HoldOptions,
@@ -44,6 +45,8 @@ interface Done<Result> {
  * protects.
  */
 export class Coordination {
+  private readonly barriers = new Barriers()
+
   /** @internal */
   constructor(
     private readonly client: CoordinationClient,
@@ -170,14 +173,15 @@ export class Coordination {
 
   /**
    * Waits until `parties` callers have arrived, then lets all of them continue. The barrier can be
-   * used again afterwards.
+   * used again afterwards. A caller that dies counts as arrived for its `ttlMs`.
    * @example
    * await Promise.all([1, 2].map(() => client.coordination.barrier('serve', 2)))
    */
   barrier(key: Key, parties: number, options: HoldOptions = {}): Promise<void> {
     if (!Number.isSafeInteger(parties) || parties < 1)
       throw new RangeError('parties must be a whole number of at least 1')
-    return waitAtBarrier(new LineMembership(this.client, key, this.ports(), options), parties)
+    const member = new LineMembership(this.client, key, this.ports(), options)
+    return this.barriers.wait(key, member, parties)
   }
 
   /**
@@ -225,29 +229,4 @@ function siblingKey(key: Key, name: string): Key {
   if (typeof key === 'string') return key + name
   if (key instanceof Uint8Array) return Buffer.concat([key, Buffer.from(name)])
   throw new CassioError('CASSIO_INVALID', 'a key must be text or bytes')
-}
-
-/**
- * Waits until `parties` callers have joined the barrier's queue (its line). The first caller that
- * sees them all begins the next round and removes their entries, which lets them continue.
- */
-async function waitAtBarrier(member: LineMembership, parties: number): Promise<void> {
-  let joinedRound = 0
-  await member.enter(
-    ({ round = 0 }) => {
-      joinedRound = round
-      return { kind: 'shared', seats: 0 }
-    },
-    ({ round = 0, entries }, id) =>
-      round !== joinedRound && !entries.some((each) => each.id === id),
-    async (line) => {
-      if ((line.latest ?? EMPTY).entries.length < parties) return
-      await line.change((now) => {
-        if (now === undefined || now.entries.length < parties) return now
-        return { round: (now.round ?? 0) + 1, entries: now.entries.slice(parties) }
-      })
-    },
-  )
-  // The barrier is passed, so a failed release is ignored: a retry would wait for the next round.
-  await member.release().catch(() => {})
 }

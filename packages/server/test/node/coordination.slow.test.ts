@@ -213,6 +213,21 @@ describe('coordination', () => {
     })
   })
 
+  it('barrier: a wait fails and cannot leave: its retry does not pass alone', async () => {
+    await withClients(5, async (cluster, [one, two]) => {
+      const arrive = (client = one!) => client.coordination.barrier('barrier', 2, { waitMs: 2_000 })
+      const first = failure(arrive())
+      await cluster.advance(500)
+      for (const index of [1, 2]) cluster.pause(index)
+      const { applied } = await cluster.run(first)
+      for (const index of [1, 2]) cluster.resume(index)
+      await cluster.advance(3_000)
+      expect((await cluster.run(failure(arrive()))).code).toBe('CASSIO_TIMEOUT')
+      expect(applied).toBe('unknown')
+      await cluster.run(Promise.all([arrive(), arrive(two)]))
+    })
+  })
+
   it('workers: are asked to stop one by one, the oldest first; a dead one is skipped', async () => {
     await withClients(6, async (cluster, clients) => {
       const left: unknown[] = []
