@@ -47,6 +47,8 @@ const IDLE_MS = 1_000
 const SLEEP_MS_MAX = 30_000
 /** A request for an early event of the watch may get lost, so it is repeated after this time. */
 const HURRY_AGAIN_MS = 500
+/** With a saved copy, `ready` waits this long for a source that neither answers nor fails. */
+const REFRESH_MS_MAX = 1_000
 
 /**
  * Keeps a sink equal to a source. Three loops run concurrently: one follows the watch, one scans,
@@ -71,6 +73,8 @@ export class MirrorDriver {
   /** The times of the last `catchUp` and `watching.hurry` calls, and the watch's `currentMs`. */
   private readonly hurry = { wantedMs: NEVER, askedMs: NEVER, reachedMs: NEVER }
   private isReadIdle = false
+  /** Set while `ready` waits for a saved copy to become current up to `sinceMs`. */
+  private refresh: { readonly timer: Timer; readonly sinceMs: number } | undefined
 
   /** Nothing happens before `start`. */
   constructor(
@@ -120,6 +124,9 @@ export class MirrorDriver {
       const { staleMs, wallMs } = restored
       const nowMs = this.nowMs()
       this.core.onRestored(nowMs - staleMs, wallMs === undefined ? undefined : wallMs - nowMs)
+      const timer = this.ports.timers.after(REFRESH_MS_MAX, () => this.endRefresh())
+      this.refresh = { timer, sinceMs: nowMs }
+      this.catchUp()
       void this.flush()
     }
     void this.watchLoop()
@@ -159,6 +166,7 @@ export class MirrorDriver {
     this.aborter.abort()
     this.watchAborter?.abort()
     this.expiry?.timer.cancel()
+    this.refresh?.timer.cancel()
     for (const sleeper of Object.values(this.sleepers)) sleeper.wake()
     this.settleReady.reject(error)
     this.options.onEnd?.(error)
@@ -306,11 +314,17 @@ export class MirrorDriver {
         if (this.isReadIdle && this.core.hasReads) this.sleepers.read.wake()
         await this.sink.flush(state)
         this.state = state
-        if (state.isComplete) this.settleReady.resolve()
+        if (state.currentMs >= (this.refresh?.sinceMs ?? NEVER)) this.endRefresh()
         this.requestCatchUp()
       })
       .catch((error: Error) => this.close(error))
     return this.flushed
+  }
+
+  private endRefresh(): void {
+    this.refresh?.timer.cancel()
+    this.refresh = undefined
+    if (this.state.isComplete) this.settleReady.resolve()
   }
 
   private armExpiry(): void {
@@ -329,6 +343,7 @@ export class MirrorDriver {
   private async pause(sleeper: Sleeper, error: unknown, failures: number): Promise<void> {
     if (this.error === undefined) this.options.onProblem?.(error as Error)
     if (this.error !== undefined) return
+    this.endRefresh()
     await sleeper.sleep(backoffMs(failures - 1, PAUSE_MS_MIN, PAUSE_MS_MAX))
   }
 

@@ -97,7 +97,8 @@ export class MirrorSaver {
       const wallMs = Number.isNaN(mark.skewMs) ? undefined : hostMs + mark.skewMs
       return { staleMs: hostMs + 1 - mark.currentWallMs, wallMs }
     } catch (error) {
-      if (error instanceof UnusableFile) this.report('CASSIO_CORRUPT', 'is ignored', error)
+      if (error instanceof UnusableFile)
+        this.report('CASSIO_CORRUPT', 'is ignored and will be replaced', error)
       else if (systemCode(error) !== 'ENOENT')
         this.report('CASSIO_STORAGE', 'cannot be read', error)
       return undefined

@@ -126,7 +126,7 @@ export class Mirror<T = unknown, K = string> implements Iterable<[K, T]> {
     return this.cells.staleMs
   }
 
-  /** Whether `ready` has resolved. */
+  /** Whether the mirror can be read. With a `file`, that may be before `ready` resolves. */
   get isReady(): boolean {
     return this.cells.isComplete
   }

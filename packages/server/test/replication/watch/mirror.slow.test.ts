@@ -220,8 +220,21 @@ describe('mirror', () => {
       expect(mirror.staleMs).toBeLessThan(116_000)
       expect(other.isReady).toBe(false)
       expect(problems[0]?.message).toMatch(
-        /c.mirror is ignored: it is a copy of .*c\/.*not of .*d\//,
+        /c.mirror is ignored and will be replaced: it is a copy of .*c\/.*not of .*d\//,
       )
+    })
+  })
+
+  test('mirror: a short program with a file, and the cluster is up: `ready` has the latest', async () => {
+    await withCluster(three, async (cluster) => {
+      const writer = await connectClient(cluster)
+      for (const value of [1, 2, 3]) {
+        await cluster.run(writer.set('c/k', value))
+        const mirror = hostClient(cluster).mirror('c/', { file: '/var/lib/c.mirror' })
+        await cluster.run(mirror.ready)
+        expect(mirror.get('c/k')).toBe(value)
+        await cluster.run(mirror.close())
+      }
     })
   })
 
