@@ -106,6 +106,19 @@ describe('sql: writes', () => {
       expect(await failure(world.sql.applySchema({ sql: grown }))).toMatch('could not confirm')
     }))
 
+  test('sql: the rows of a write reach a view seconds apart: it shows them together', () =>
+    inWorld(async (world) => {
+      const other = world.open()
+      await other.ready()
+      const counts = new Set<unknown>()
+      const params = { sql: 'SELECT count(*) FROM users' }
+      await other.subscribe(params, () => counts.add(other.queryNow(params).rows[0]![0]))
+      world.store.delayMs = 600
+      await world.write(`${many(20)} INSERT INTO users SELECT i, 'a', 0 FROM n`)
+      await world.sleep(5_000)
+      expect([...counts]).toEqual([0, 20])
+    }))
+
   test('sql: after: another view shows inserts, deletes and large writes at once', () =>
     inWorld(async (world) => {
       const other = world.open()

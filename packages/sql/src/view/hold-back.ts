@@ -29,8 +29,10 @@ interface Held {
   readonly sinceMs: number
 }
 
-/** No version is held back for longer than this. */
+/** How long a write waits for rows that a current watch has not reported. */
 export const HOLD_MS = 500
+/** No version is held back for longer than this, however far the watch lags. */
+const HOLD_MS_MAX = 10_000
 /** How many writes are remembered after their first rows were released, for their late rows. */
 const RELEASED_MAX = 20_000
 
@@ -45,7 +47,8 @@ const RELEASED_MAX = 20_000
  * A watch may skip a version of a key, so the write of that version never completes. The key's next
  * write reveals the skip: its `WriteMark.replaced` is a stamp that never arrived. But that does not
  * say which write is incomplete. So both writes wait for `HOLD_MS`, which gives their other rows
- * time to arrive.
+ * time to arrive. If the watch lags, as when a node fails, they also wait until it is current up
+ * to their arrival.
  */
 export class HoldBack {
   /** The first `releasedCount` versions that were added have all been released. */
@@ -57,9 +60,9 @@ export class HoldBack {
   /** The stamp of the last held version of each key. */
   private stamps = new Map<string, StampText>()
 
-  /** The latest time for the next call of `take`. */
-  get dueMs(): number {
-    return (this.held[0]?.sinceMs ?? Number.POSITIVE_INFINITY) + HOLD_MS
+  /** When the oldest held version arrived. Infinity if none is held. */
+  get sinceMs(): number {
+    return this.held[0]?.sinceMs ?? Number.POSITIVE_INFINITY
   }
 
   /** Whether all rows of a write have been released. */
@@ -82,10 +85,15 @@ export class HoldBack {
     this.addedCount += 1
   }
 
-  /** Releases and returns the versions that may become visible now, in order of arrival. */
-  take(nowMs: number): RowVersion[] {
+  /**
+   * Releases and returns the versions that may become visible now, in order of arrival.
+   * @param currentMs The watch has reported all writes that were acknowledged before this time.
+   */
+  take(nowMs: number, currentMs: number): RowVersion[] {
     // Writes that wait for each other arrived at about the same time, so time them out together.
-    const overdueMs = nowMs >= this.dueMs ? nowMs - HOLD_MS / 2 : Number.NEGATIVE_INFINITY
+    const reachedMs = Math.min(nowMs - HOLD_MS / 2, Math.max(currentMs, nowMs - HOLD_MS_MAX))
+    const isDue = reachedMs >= this.sinceMs + HOLD_MS / 2
+    const overdueMs = isDue ? reachedMs : Number.NEGATIVE_INFINITY
     const blocked = new Set<Write>()
     for (const { write, sinceMs } of this.held) {
       if (write === undefined) continue

@@ -28,7 +28,7 @@ import type { SqlPorts, SqlStore } from '../ports'
 import { fieldsOf, SCHEMA_KEY, SQL_PREFIX, tableIn, writeMarkIn } from '../rows'
 import { EMPTY_SCHEMA, type Schema } from '../schema/schema'
 import { decodeSchema } from '../schema/stored-schema'
-import { HoldBack, type RowVersion } from './hold-back'
+import { HOLD_MS, HoldBack, type RowVersion } from './hold-back'
 import { KeyTable } from './key-table'
 import { type OversizedTables, tooLarge } from './oversized'
 import { type RowChange, Tables } from './tables'
@@ -208,7 +208,7 @@ export class View implements MirrorSink {
   private release(): void {
     const { holdBack, owner } = this
     const changes: RowChange[] = []
-    const versions = holdBack.take(this.nowMs())
+    const versions = holdBack.take(this.nowMs(), this.mirrorState.currentMs)
     const schema = versions.findLast(({ name }) => name === SCHEMA_KEY)
     if (schema !== undefined) this.changeSchema(schema)
     if (this.db.isBroken) this.outdate()
@@ -244,12 +244,14 @@ export class View implements MirrorSink {
   }
 
   private armTimer(): void {
-    const { dueMs } = this.holdBack
-    if (this.timer !== undefined || dueMs === Number.POSITIVE_INFINITY) return
-    this.timer = this.owner.ports.timers.after(Math.max(1, dueMs - this.nowMs()), () => {
+    const heldMs = this.nowMs() - this.holdBack.sinceMs
+    if (this.timer !== undefined || heldMs < 0) return
+    const stepMs = HOLD_MS / 2
+    this.timer = this.owner.ports.timers.after(Math.max(1, stepMs - (heldMs % stepMs)), () => {
       this.timer = undefined
       try {
         this.release()
+        if (this.nowMs() >= this.holdBack.sinceMs + stepMs) this.catchUp()
       } catch (error) {
         this.close(error as Error)
       }
