@@ -145,6 +145,8 @@ export interface History {
   loss?: DatacenterLoss
   /** In a run of programs: the keys that were judged, and those that needed the exception. */
   programKeys?: { readonly judged: number; readonly excepted: number }
+  /** The ballots that Paxos rounds have drawn, by `orderOf`. Unknown for real processes. */
+  readonly ballots?: ReadonlySet<string>
   /** What went wrong outside of any call: a node that did not start again, one that stopped. */
   readonly incidents: { readonly rule: string; readonly message: string }[]
   /** What the wall clocks say at the world's beginning. */

@@ -5,11 +5,13 @@
  * into the nodes, `history` is what was seen, `checkers/` what must hold of it, and `probes` what should
  * happen now and then. `swarm` runs many seeds, `report` says what came out.
  */
-import { onBrokenInvariant } from '@cassiopeia/protocol'
+import { formatStamp, onBrokenInvariant } from '@cassiopeia/protocol'
+import { SerialCoordinator } from '../../packages/server/src/replication/paxos/proposer/serial-coordinator'
 import { check, type Violation } from './checkers'
 import { Ending } from './ending'
-import { type History, hashHistory, Recorder } from './history'
+import { type History, hashHistory, orderOf, Recorder } from './history'
 import { makePlan, type Plan } from './plan'
+import { around } from './planted/planted-bug'
 import { countProbes } from './probes'
 import { RunningWorkloads } from './protocols/running-workloads'
 import { SimClient } from './workload'
@@ -44,8 +46,10 @@ export async function runSeed(seed: number): Promise<RunResult> {
 /** Boot, chaos, heal, convergence, final calls, teardown. Throws only when the rig itself is broken. */
 export async function runPlan(plan: Plan): Promise<RunResult> {
   const peaks: History['peaks'][number][] = []
+  const ballots = new Set<string>()
   const history: History = {
     plan,
+    ballots,
     records: [],
     calls: [],
     faults: [],
@@ -73,6 +77,11 @@ export async function runPlan(plan: Plan): Promise<RunResult> {
       throw error
     })
   })
+  const stopNoting = around(SerialCoordinator, 'ballot', (_, draw) => {
+    const ballot = draw()
+    if (Buffer.isBuffer(ballot)) ballots.add(orderOf(formatStamp(ballot, 0)))
+    return ballot
+  })()
   try {
     if (plan.workloads !== undefined) await cluster.run(workloads.begin(), CHAOS_LIMIT_MS)
     world.arm()
@@ -85,6 +94,7 @@ export async function runPlan(plan: Plan): Promise<RunResult> {
     if (!isBroken) world.incident('stuck', (error as Error).message)
   } finally {
     stopListening()
+    stopNoting()
   }
   for (const { name, disk } of simulation.processes) {
     if (disk.firstRefusal !== undefined) world.incident('windows', `${name}: ${disk.firstRefusal}`)

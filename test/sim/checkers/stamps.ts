@@ -40,13 +40,13 @@ function checkKeys(history: History): Violation[] {
 function checkNodes(history: History): Violation[] {
   const violations: Violation[] = []
   const byTag = new Map<string, OperationRecord[]>()
-  // A round may use a ballot that its node drew at the end of the previous round on that key. Plain
-  // writes to such a key may become rounds too.
+  // A round may use a ballot that its node drew before the call, at the end of the previous round on
+  // that key. Plain writes become rounds on keys with atomic operations, and after conflicts.
   const atomicKeys = new Set(
     history.records.filter(({ isAtomic }) => isAtomic).map(({ key }) => key),
   )
   for (const write of history.records.filter(isAcknowledged)) {
-    if (atomicKeys.has(write.key)) continue
+    if (atomicKeys.has(write.key) || history.ballots?.has(write.stamp!)) continue
     // The last digit depends on the consistency level.
     const tag = write.stamp!.slice(write.stamp!.lastIndexOf('-') + 1, -1)
     byTag.set(tag, [...(byTag.get(tag) ?? []), write])
