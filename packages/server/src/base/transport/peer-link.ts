@@ -93,7 +93,7 @@ export class PeerLink implements LinkOwner {
   isLeaving = false
   /**
    * The epoch that the peer had when this node reached it after a start or a lost connection. 0
-   * once this node follows the users of that map without having stored it: see `isLive` of the view.
+   * once this node follows that map's users without having stored it: see `awaitsMapOf`.
    */
   epochAtReturn = 0
   /** The peer's index in the cluster map; -1 until it is known. */

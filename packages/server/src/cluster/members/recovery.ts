@@ -171,7 +171,8 @@ export class VoterRecovery {
     const { map } = view
     const { recover } = settings
     const voters = votersOf(map)
-    const lost = voters.filter((id) => !view.isLive(view.seatOf(id)))
+    const answers = (seat: number) => view.isLive(seat) || view.awaitsMapOf(view.peers[seat])
+    const lost = voters.filter((id) => !answers(view.seatOf(id)))
     // The only voter may wait for a dead member: see `relearnVotes`.
     const isWaiting = isOnlyVoter(map, identity.nodeId) && membership.changes.authority.hasLostState
     if (lost.length * 2 < voters.length && !isWaiting) {
@@ -189,7 +190,7 @@ export class VoterRecovery {
       return
     }
     // A lost voter takes the other lanes of its machine along, unless one of them answers.
-    const isLive = (id: string) => view.isLive(view.seatOf(id))
+    const isLive = (id: string) => answers(view.seatOf(id))
     const members = [...machinesOf(map.members).values()].flatMap((lanes) => {
       const rest = lanes.filter(({ id }) => !lost.includes(id))
       return rest.length === lanes.length || rest.some(({ id }) => isLive(id)) ? rest : []

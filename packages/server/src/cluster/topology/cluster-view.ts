@@ -340,8 +340,15 @@ export class ClusterView {
     if (member === this.ownIndex) return true
     const peer = this.peers[member]
     if (peer?.isUsable !== true || peer.isLeaving || this.suspected[member]) return false
-    // This node may have missed a revocation. It must not serve that user with the help of a quorum.
-    return peer.epochAtReturn <= this.map.epoch || this.map.access === undefined
+    return !this.awaitsMapOf(peer)
+  }
+
+  /**
+   * Whether this node has returned to a peer with a newer map. It may have missed a revocation, and
+   * must not serve that user with the peer's help.
+   */
+  awaitsMapOf(peer: PeerLink | undefined): boolean {
+    return peer?.isUsable === true && peer.epochAtReturn > this.map.epoch && !!this.map.access
   }
 
   /** Which of these members are live, as bits in the order of `members`. */
@@ -408,6 +415,9 @@ export function downCause(view: ClusterView, member: number): NodeCause {
   if (peer?.isUsable !== true) {
     const message = peer?.lastError?.message ?? 'not connected'
     return { node, code: 'CASSIO_CONNECTION', message }
+  }
+  if (view.awaitsMapOf(peer)) {
+    return { node, code: 'CASSIO_CONNECTION', message: 'its newer cluster map has not arrived yet' }
   }
   return { node, code: 'CASSIO_TIMEOUT', message: 'suspected: its heartbeats have stopped' }
 }

@@ -15,6 +15,8 @@ export interface MapExchangeOwner {
   readonly view: ClusterView | undefined
   /** The newest map, which may not be durable yet. */
   readonly latest: ClusterMap | undefined
+  /** Like `latest`, but also a map that did not fit on the disk. */
+  readonly newestReceived?: ClusterMap | undefined
   readonly peers: readonly PeerLink[]
   peerAt(address: string): PeerLink | undefined
   peerOf(nodeId: string): PeerLink | undefined
@@ -106,7 +108,7 @@ export class MapExchange implements AuthorityOwner {
 
   /** Handles MAP_CHANGE. @throws RangeError if damaged; CassioError for an unusable map. */
   onMapChange(body: Buffer): void {
-    const update = decodeMapUpdate(body, this.owner.latest)
+    const update = decodeMapUpdate(body, this.owner.newestReceived ?? this.owner.latest)
     if (update === undefined) return
     if (update.change !== undefined) this.history.add(update.change)
     this.owner.offer(update.map)

@@ -61,6 +61,12 @@ export class MapStore {
     return this.next ?? this.map
   }
 
+  /** Like `latest`, but also a map that did not fit on the disk. Further changes apply to it. */
+  get newestReceived(): ClusterMap | undefined {
+    const { unwritten } = this
+    return unwritten !== undefined && unwritten.epoch > this.epoch ? unwritten : this.latest
+  }
+
   get epoch(): number {
     return this.latest?.epoch ?? 0
   }
@@ -71,7 +77,8 @@ export class MapStore {
    */
   async keep(map: ClusterMap): Promise<void> {
     if (map.epoch > this.epoch) {
-      this.next = map
+      const known = this.newestReceived
+      this.next = known !== undefined && known.epoch > map.epoch ? known : map
       this.writing ??= this.write()
     }
     await this.writing

@@ -189,6 +189,10 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     return this.mapStore.latest
   }
 
+  get newestReceived(): ClusterMap | undefined {
+    return this.mapStore.newestReceived
+  }
+
   /** Reads the map on disk. Call it before listening, or a member would look like a new node. */
   readStored(): Promise<ClusterMap | undefined> {
     return this.mapStore.read()

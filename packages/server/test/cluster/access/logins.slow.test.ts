@@ -82,6 +82,25 @@ describe('logins', () => {
       }),
   )
 
+  it('logins: a node with a full disk returns after many changes: it follows them all', () =>
+    withAccess(async (world, cluster) => {
+      await world.add('ryan')
+      cluster.machine(2).disk.faults.quotaBytes = 0
+      cluster.partition([[0, 1], [2]])
+      await cluster.advance(15_000)
+      for (let i = 0; i < 55; i += 1) {
+        const rules = Array.from({ length: 10 }, (_, j) =>
+          grant('read', `prefix/of/user/${i}/${j}/`),
+        )
+        await world.edit({ do: 'add-user', name: `u${i}`, rules })
+      }
+      cluster.heal()
+      await cluster.advance(6_000)
+      const { context, access } = cluster.node(2)
+      expect(access.directory.access.users).toHaveLength(56)
+      expect(context.view!.everyone.filter((seat) => !context.view!.isLive(seat))).toEqual([])
+    }))
+
   it('tokens: a password is replaced: its open logins get tokens, unless those were revoked too', () =>
     withAccess(
       async (world) => {
