@@ -130,13 +130,18 @@ describe('import: from a running Redis', () => {
       for (const id of ['1-1', '2-1', '3-1']) await redis.ask('XADD', 'jobs', id, 'f', 'v')
       await redis.ask('XGROUP', 'CREATE', 'jobs', 'workers', '0')
       await redis.ask('XGROUP', 'CREATECONSUMER', 'jobs', 'workers', 'ann')
+      for (const key of ['switched', 'both']) await redis.ask('XADD', key, '1-1', 'f', 'v')
       const run = importing(`redis://${address}`)
       await until('changes are followed', () => run.stderr.includes('Now copying changes'))
       await redis.ask('XREADGROUP', 'GROUP', 'workers', 'ann', 'COUNT', 2, 'STREAMS', 'jobs', '>')
       await redis.ask('XACK', 'jobs', 'workers', '1-1')
       await redis.ask('XGROUP', 'CREATE', 'jobs', 'auditors', '$')
+      for (const key of ['switched', 'both']) await ours.ask('XADD', key, '2-1', 'f', 'v')
+      await redis.ask('XGROUP', 'CREATE', 'both', 'workers', '0')
       run.signal('SIGINT')
-      expect((await run.exited).code).toBe(0)
+      const { code, stdout } = await run.exited
+      expect([code, stdout]).toEqual([1, expect.stringMatching(/1 key.*changed both.*"both"/)])
+      for (const key of ['switched', 'both']) expect(await ours.ask('XLEN', key)).toBe(2)
       for (const words of [
         ['XINFO', 'GROUPS', 'jobs'],
         ['XPENDING', 'jobs', 'workers'],

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { StagedWrite } from '@cassiopeia/backup'
+import { digestOfKey, StagedWrite } from '@cassiopeia/backup'
 import { StoredValue } from '@cassiopeia/client'
 import { type RetryClock, RetryPolicy } from '@cassiopeia/env'
 import { CassioError, FeatureLevel, featureLevelOf, isTransient } from '@cassiopeia/protocol'
@@ -10,6 +10,7 @@ import { ChangeFeed } from './changes'
 import { compareKey } from './compare-key'
 import { type Login, RedisErrorReply } from './connection'
 import type { CopiedKeys } from './copied-keys'
+import { CopiedStreams, digestOf } from './copied-streams'
 import { findDeleted, hasLostItsData } from './deleted-keys'
 import { KeyQueue, type Work } from './key-queue'
 import { type Reason, SkippedKeys } from './skipped-keys'
@@ -28,8 +29,7 @@ import {
  * 2. A *pass* lists all keys with SCAN, and copies each.
  * 3. A key that changes is copied again. The same key is never copied twice at the same time, so
  *    its last state wins (`KeyQueue`).
- * 4. At the end all streams are copied again. Redis reports no change of a consumer group, such as
- *    XREADGROUP, XACK or XCLAIM.
+ * 4. At the end all streams are read again, and copied if they have changed (`CopiedStreams`).
  *
  * Reports of changes may be lost when a connection breaks, or while no import runs. Another pass
  * then compares all keys with the cluster. To find deletions, that pass also asks Redis whether
@@ -62,6 +62,8 @@ export interface FollowStatus {
   /** The replication lag: the cluster has every change that is older than this. */
   readonly behindMs: number
   readonly changes: number
+  /** Whether there are streams, whose consumer groups are current only at the end. */
+  readonly hasStreams: boolean
 }
 
 export interface RedisCopyTotals {
@@ -99,8 +101,7 @@ export class RedisCopy {
   private readonly source: RedisSource
   private readonly retryPolicy: RetryPolicy
   private readonly work = new KeyQueue((...job) => this.attempt(...job))
-  /** The keys of the streams that were copied, as Latin-1. */
-  private readonly streams = new Set<string>()
+  private readonly streams = new CopiedStreams()
   private feed: ChangeFeed | undefined
   private reportsChanges = true
   /** Whether keys may differ from Redis without a reported change, so that a pass is due. */
@@ -127,8 +128,10 @@ export class RedisCopy {
   /** @throws CassioError when Redis or the cluster can no longer be used. */
   async run(): Promise<void> {
     const { signal, onNote } = this.options
+    // Until the last step, the cluster lacks changes of consumer groups. So that step must succeed.
+    const mustFinish = () => this.totals.complete && this.streams.size > 0
     const stop = () => {
-      this.retryPolicy.stop()
+      if (!mustFinish()) this.retryPolicy.stop()
       if (!this.totals.complete) void this.work.stop()
     }
     signal.addEventListener('abort', stop)
@@ -136,12 +139,14 @@ export class RedisCopy {
       while (!signal.aborted) if (await this.step()) return
       if (!this.totals.complete) return
       this.isFinishing = true
-      if (this.needsPass)
-        onNote('Comparing all keys one last time. Press Ctrl-C again to stop immediately.')
+      if (this.needsPass || mustFinish()) {
+        const what = this.needsPass ? 'keys' : 'streams'
+        onNote(`Comparing all ${what} one last time. Press Ctrl-C again to stop immediately.`)
+      }
       while (!(await this.step()));
     } catch (error) {
       // After an interruption, errors are dropped: `upToMs` says how far the copy is complete.
-      if (!signal.aborted) throw error
+      if (!signal.aborted || mustFinish()) throw error
     } finally {
       signal.removeEventListener('abort', stop)
       this.retryPolicy.stop()
@@ -171,7 +176,7 @@ export class RedisCopy {
       if (this.reportsChanges) return false
       if (once) return true
       const passMs = clock.nowMs() - fromMs
-      onFollowed({ behindMs: passMs, changes: this.totals.changes })
+      onFollowed({ behindMs: passMs, changes: this.totals.changes, hasStreams: false })
       await pause(Math.min(PASS_PAUSE_MAX_MS, Math.max(PASS_PAUSE_MIN_MS, passMs)), signal)
       return false
     }
@@ -196,13 +201,14 @@ export class RedisCopy {
       return false
     }
     this.retryPolicy.succeeded()
-    for (const key of this.isFinishing ? [...this.streams] : []) {
+    for (const key of this.isFinishing ? this.streams.keys() : []) {
       await this.work.untilBelowLimit()
-      this.work.add(Buffer.from(key, 'latin1'), true)
+      this.work.add(key, true)
     }
     await this.work.done()
     if (this.isFinishing || this.streams.size === 0) this.totals.upToMs = fromMs
-    onFollowed({ behindMs: clock.nowMs() - fromMs, changes: this.totals.changes })
+    const hasStreams = this.streams.size > 0
+    onFollowed({ behindMs: clock.nowMs() - fromMs, changes: this.totals.changes, hasStreams })
     return true
   }
 
@@ -291,21 +297,22 @@ export class RedisCopy {
     reserve: (bytes: number) => Promise<void> | undefined,
   ): Promise<void> {
     const { copied, prefix } = this.options
-    const found = await this.source.read(key, reserve, takesPages(this.target))
+    const read = await this.source.read(key, reserve, takesPages(this.target))
     const name = prefixed(key, prefix) as Buffer
     const wasCopied = copied.has(key)
-    if (found && 'type' in found && found.type === 'stream')
-      this.streams.add(key.toString('latin1'))
-    else if (this.streams.size > 0) this.streams.delete(key.toString('latin1'))
-    if (found === undefined || 'left' in found) {
-      this.left.note(key, found?.left)
+    if (read === undefined || 'left' in read) {
+      this.streams.forget(key)
+      this.left.note(key, read?.left)
       // A key that Redis reports as MOVED or NOPERM may still exist unchanged, so keep its copy.
-      const isHidden = found?.left.what === 'moved' || found?.left.what === 'denied'
+      const isHidden = read?.left.what === 'moved' || read?.left.what === 'denied'
       if (wasCopied && !isHidden) await this.remove(name)
       return
     }
+    if (this.isFinishing && (await this.keepsStream(key, name, read))) return
+    const { found, onCopied } = this.streams.track(key, read)
     await copied.add(key)
     if (!isChange && this.mayHaveCopies && (await this.isSame(name, found))) {
+      onCopied()
       this.left.note(key, undefined)
       this.totals.same += 1
       return
@@ -322,12 +329,36 @@ export class RedisCopy {
       return
     }
     if (bytes === undefined) return
+    onCopied()
     this.left.note(key, undefined)
     if (isChange) this.totals.changes += 1
     else {
       this.totals.keys += 1
       this.totals.bytes += key.length + bytes
     }
+  }
+
+  /**
+   * Whether the last step leaves a stream as it is: Redis still has what was copied, or a program
+   * that has switched too early has changed the copy.
+   */
+  private async keepsStream(
+    key: Buffer,
+    name: Buffer,
+    found: SourceValue | SourceCollection,
+  ): Promise<boolean> {
+    const last = this.streams.lastCopyOf(key)
+    if (last === undefined || found.type !== 'stream') return false
+    const digest = await digestOf(found)
+    const isSame = last.digest.equals(digest)
+    if (isSame && last.expiresAtMs === found.expiresAtMs) return true
+    const there = await digestOfKey(this.target, name, this.options.request, this.retryPolicy)
+    // An earlier attempt of this copy may have been written.
+    if (there === undefined || [last.digest, digest].some((each) => each.equals(there.digest))) {
+      return false
+    }
+    if (!isSame) this.left.note(key, { what: 'both' })
+    return true
   }
 
   private async remove(name: Buffer): Promise<void> {

@@ -3,7 +3,7 @@ import { KeySet } from '@cassiopeia/protocol'
 /** Why a key of a Redis was not copied. */
 export type Reason =
   | { readonly what: 'type'; readonly type: string }
-  | { readonly what: 'large' | 'key' | 'denied' | 'moved' }
+  | { readonly what: 'large' | 'key' | 'denied' | 'moved' | 'both' }
 
 const EXAMPLES_MAX = 3
 /** The most keys remembered per reason. Further keys are only counted, so repeats count twice. */

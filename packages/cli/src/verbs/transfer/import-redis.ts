@@ -182,9 +182,10 @@ const SINGLE_PASS_NOTE =
   'Redis does not report changes, so recent writes may be missing. Repeat the command to copy them.'
 
 /** Returns a line such as `in step, you can switch now: 4ms behind  changes followed: 1,234`. */
-function renderStatus({ behindMs, changes }: FollowStatus): string {
+function renderStatus({ behindMs, changes, hasStreams }: FollowStatus): string {
   const lag = `${formatDuration(behindMs)} behind`
-  const text = behindMs < IN_STEP_MS ? `in step, you can switch now: ${lag}` : lag
+  const advice = hasStreams ? 'press Ctrl-C before you switch' : 'you can switch now'
+  const text = behindMs < IN_STEP_MS ? `in step, ${advice}: ${lag}` : lag
   return `${text}  changes followed: ${changes.toLocaleString('en')}`
 }
 
@@ -237,6 +238,7 @@ async function verify(call: VerbCall, login: Login, target: CopyTarget): Promise
 const REASON_TEXTS = Object.freeze({
   large: 'with a value that is too large; see --value-bytes-max of the nodes',
   key: 'with a name that is empty or longer than 65,535 bytes',
+  both: 'of streams that have changed both in Redis and in the cluster',
   denied: 'that this user of Redis may not read',
   moved: 'that have moved to another node of the Redis Cluster; import that node, too',
 })
