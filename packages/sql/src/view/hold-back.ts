@@ -31,8 +31,10 @@ interface Held {
 
 /** How long a write waits for rows that a current watch has not reported. */
 export const HOLD_MS = 500
-/** No version is held back for longer than this, however far the watch lags. */
+/** A lag of the watch counts up to this time. */
 const HOLD_MS_MAX = 10_000
+/** With more held versions, a lag does not count, because each `take` goes through all of them. */
+const LAGGING_VERSIONS_MAX = 2_000
 /** How many writes are remembered after their first rows were released, for their late rows. */
 const RELEASED_MAX = 20_000
 
@@ -91,7 +93,8 @@ export class HoldBack {
    */
   take(nowMs: number, currentMs: number): RowVersion[] {
     // Writes that wait for each other arrived at about the same time, so time them out together.
-    const reachedMs = Math.min(nowMs - HOLD_MS / 2, Math.max(currentMs, nowMs - HOLD_MS_MAX))
+    const lagMs = this.held.length > LAGGING_VERSIONS_MAX ? 0 : nowMs - currentMs
+    const reachedMs = nowMs - Math.max(HOLD_MS / 2, Math.min(lagMs, HOLD_MS_MAX))
     const isDue = reachedMs >= this.sinceMs + HOLD_MS / 2
     const overdueMs = isDue ? reachedMs : Number.NEGATIVE_INFINITY
     const blocked = new Set<Write>()
