@@ -54,7 +54,8 @@ export async function runPut(call: VerbCall): Promise<VerbOutcome> {
     progress.update(bytes)
   }
   const options = { name, type, signal, onProgress }
-  const flags = input.text('name') || input.text('type') ? [name, type] : []
+  const hasOwnTerms = input.text('type') !== undefined || name !== nameOf(found?.path ?? '')
+  const flags = hasOwnTerms ? [name, type] : []
   const put = (more: FilePutOptions) => {
     return client.files.put(isPipe ? standardInput() : readChunks(path), { ...options, ...more })
   }
