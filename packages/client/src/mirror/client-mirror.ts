@@ -44,7 +44,7 @@ const ASCII = /^[ -~]*$/
 /**
  * A local copy of all keys with a prefix. The copy keeps itself current, and reads use only memory.
  *
- * Reads throw CASSIO_UNAVAILABLE before `ready`, so that an incomplete copy is never taken for an
+ * Reads throw CASSIO_UNAVAILABLE until `isReady`, so that an incomplete copy is never taken for an
  * empty one. After the mirror has failed, they throw its `error`.
  */
 export class Mirror<T = unknown, K = string> implements Iterable<[K, T]> {
@@ -120,7 +120,7 @@ export class Mirror<T = unknown, K = string> implements Iterable<[K, T]> {
 
   /**
    * The mirror has every write that was acknowledged more than this many milliseconds ago. It is
-   * Infinity before `ready`, and grows while the mirror is cut off.
+   * Infinity until `isReady`, and grows while the mirror is cut off.
    */
   get staleMs(): number {
     return this.cells.staleMs
@@ -206,7 +206,7 @@ export class Mirror<T = unknown, K = string> implements Iterable<[K, T]> {
   /**
    * Returns all present values, then 'ready', then each change. There are no gaps: a slow reader
    * gets the latest value of each key. Any number of readers may run; they end when the mirror is
-   * closed.
+   * closed. With a `file`, await `ready` first, or the present values may be the saved ones.
    * @throws the `error` of a mirror that has failed, or whose signal has fired.
    * @example
    * const prices = client.mirror<number>('price/')

@@ -538,7 +538,11 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
   /** Closes the links to nodes that are no longer members. */
   private dropLinks(addresses: ReadonlySet<string>): void {
     for (const [address, peer] of this.byAddress) {
-      if (!addresses.has(address) && !this.isMoved(peer)) this.dropLink(peer, address)
+      if (addresses.has(address) || this.isMoved(peer)) continue
+      const wasUsable = peer.isUsable
+      this.dropLink(peer, address)
+      // Otherwise its pending calls would wait for their deadlines.
+      if (wasUsable) this.owner.onPeerLost(peer)
     }
     this.foundLinks.clear()
   }

@@ -173,3 +173,22 @@ deepTest('leader calls: refused edits keep the leader busy: the feature level st
     expect(featureLevel).toBe(7)
   })
 })
+
+test('peer calls: the peer leaves the cluster map: its pending calls fail at once', () =>
+  withCluster({ nodes: 4, seed: 3, node: { silenceMaxMs: 600_000 } }, async (cluster) => {
+    await cluster.advance(10_000)
+    const gone = nonVoterOf(cluster)
+    const { membership, parts } = cluster.node(leaderOf(cluster)) as Internal
+    const address = cluster.contactPoints[gone]!
+    const client = await connectClient(cluster, {
+      contactPoints: [cluster.contactPoints[leaderOf(cluster)]!],
+    })
+    cluster.pause(gone)
+    const call = failure(parts.calls.call(membership.peerAt(address), 'epoch', null, 300_000))
+    await cluster.advance(15_000)
+    const change = { remove: [address] }
+    await cluster.run(client.members({ action: 'change', change }, { timeoutMs: 60_000 }))
+    expect((await cluster.run(call, 400_000)).code).toBe('CASSIO_CONNECTION')
+    await cluster.run(client.disconnect())
+    cluster.kill(gone)
+  }))
