@@ -50,6 +50,17 @@ export class Harms {
       await this.last(14_000)
       cluster.heal()
     },
+    // Each follower's node is among them, and goes on serving it while the others take writes.
+    'each node is cut off in turn': async () => {
+      const { cluster, timers } = this.world
+      const nodes = this.some(Infinity)
+      for (const node of nodes) {
+        cluster.partition([[node], nodes.filter((each) => each !== node)])
+        await sleep(timers, 4_000)
+        cluster.heal()
+        await sleep(timers, 2_000)
+      }
+    },
     'a node stands still': async () => {
       const [node] = this.some(1)
       this.world.cluster.pause(node!)
