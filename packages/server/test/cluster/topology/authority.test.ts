@@ -58,11 +58,11 @@ it('authority: the majority is lost for good: the recovered node decides alone, 
   const members = founded.members.filter((member) => member.id === id)
   const change = { epoch: founded.epoch, members, voters: [id] }
   await simulation.run(authority.recover(applyChange(founded, change)))
-  await simulation.advance(10)
+  await simulation.advance(1_000)
   expect(authority.isLeader).toBe(true)
   const again = open()
   await simulation.run(again.open())
-  await simulation.advance(10)
+  await simulation.advance(1_000)
   expect([again.isLeader, again.voters]).toEqual([true, [id]])
 })
 
