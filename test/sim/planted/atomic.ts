@@ -72,11 +72,11 @@ export const ATOMIC_BUGS: readonly PlantedBug[] = [
     plant: () => replace(Hedges, 'onLate', () => () => {}),
   },
   {
+    // Seeds show it too seldom: rounds of two nodes must meet, which the key's leader mostly
+    // prevents, and the earlier one's accept must arrive late in the later round.
+    rig: 'tests',
     name: 'a promise is lifted by time',
-    kind: 'atomic',
-    needs: [],
-    seedsMax: 20,
-    rules: RULES,
+    suites: ['packages/server/test/replication/paxos/acceptor/serial-replica'],
     plant: () =>
       replace(
         Promises,

@@ -14,16 +14,33 @@ function ballotOf(ms: number): Buffer {
   return ballot
 }
 
+function prepareOf(key: string): Step {
+  const step = new Step(StepKind.prepare, 1, partitionOfKey(key), Buffer.from(key))
+  return Object.assign(step, { ballot: ballotOf(2_000) })
+}
+
+/** Its cell is older than the ballot of `prepareOf`. */
+function acceptOf(key: string): Step {
+  const cell = Buffer.alloc(cellBytes(1, 0))
+  writeCell(cell, 0, Buffer.from(key), Buffer.alloc(0), 0, 0)
+  ballotOf(1_000).copy(cell, CELL_STAMP_AT)
+  return stepWith(StepKind.accept, { epoch: 1, partition: partitionOfKey(key) }, cell)
+}
+
 /** A prepare, and an accept that has the next ballot promised. */
 function promisingSteps(): Step[] {
-  const cell = Buffer.alloc(cellBytes(1, 0))
-  writeCell(cell, 0, Buffer.from('b'), Buffer.alloc(0), 0, 0)
-  ballotOf(1_000).copy(cell, CELL_STAMP_AT)
-  const steps = [
-    new Step(StepKind.prepare, 1, partitionOfKey('a'), Buffer.from('a')),
-    stepWith(StepKind.accept, { epoch: 1, partition: partitionOfKey('b') }, cell),
-  ]
-  return steps.map((step) => Object.assign(step, { ballot: ballotOf(2_000) }))
+  return [prepareOf('a'), Object.assign(acceptOf('b'), { ballot: ballotOf(2_000) })]
+}
+
+/** @param kept Settles when the promise log has been written. */
+function replicaIn(simulation: Simulation, kept: Promise<void>): SerialReplica {
+  const { timers, clock } = simulation.process('node').ports
+  const store = new ModelStore(new Map(), timers, () => 1)
+  const cutoffs = new RepairCutoffs(2 ** MODEL_BITS)
+  const local = new LocalReplica(store, cutoffs, new Counters(), undefined)
+  const stamper = { isTooFarAhead: () => false, observe() {} }
+  const monotonicMs = () => clock.monotonicMs()
+  return new SerialReplica({ store, local, log: { keep: () => kept }, stamper, monotonicMs })
 }
 
 test.each([
@@ -31,20 +48,11 @@ test.each([
   ['fails', ['0 CASSIO_DISK_FULL', '1 CASSIO_DISK_FULL']],
 ])('replica: steps that promise: are answered once, when the write %s', async (how, expected) => {
   const simulation = new Simulation({ seed: 1, epochMs: 0 })
-  const store = new ModelStore(new Map(), simulation.process('node').ports.timers, () => 1)
-  const local = new LocalReplica(
-    store,
-    new RepairCutoffs(2 ** MODEL_BITS),
-    new Counters(),
-    undefined,
-  )
   let endWrite = () => {}
   const kept = new Promise<void>((resolve, reject) => {
     endWrite = how === 'fails' ? () => reject(new CassioError('CASSIO_DISK_FULL', 'full')) : resolve
   })
-  const stamper = { isTooFarAhead: () => false, observe() {} }
-  const log = { keep: () => kept }
-  const replica = new SerialReplica({ store, local, log, stamper, monotonicMs: () => 0 })
+  const replica = replicaIn(simulation, kept)
   const answers: string[] = []
   const sink = {
     onAnswer: (token: number) => void answers.push(`${token} agrees`),
@@ -56,4 +64,21 @@ test.each([
   endWrite()
   await simulation.advance(100)
   expect(answers.sort()).toEqual(expected)
+})
+
+test('replica: an accept arrives a day after a later prepare: is refused', async () => {
+  const simulation = new Simulation({ seed: 1, epochMs: 0 })
+  const replica = replicaIn(simulation, Promise.resolve())
+  const refusedBy = (step: Step) =>
+    simulation.run(
+      new Promise((resolve, reject) => {
+        const onFailed = (_: number, error: CassioError) => reject(error)
+        replica.serve(step, { onAnswer: (_, { above }) => resolve(above), onFailed }, 0)
+      }),
+    )
+  expect(await refusedBy(prepareOf('a'))).toBeUndefined()
+  await simulation.advance(86_400_000)
+  expect(await refusedBy(prepareOf('b'))).toBeUndefined()
+  expect(await refusedBy(acceptOf('a'))).toEqual(ballotOf(2_000))
+  expect(await refusedBy(acceptOf('c'))).toBeUndefined()
 })
