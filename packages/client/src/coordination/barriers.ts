@@ -1,4 +1,4 @@
-import { asUnknown } from '@cassiopeia/protocol'
+import { asUnknown, type CassioError } from '@cassiopeia/protocol'
 import { encodeKey, type Key } from '../keys/keys'
 import { EMPTY, type LockLine } from './line'
 import type { LineMembership } from './membership'
@@ -23,17 +23,22 @@ export class Barriers {
       this.stranded.delete(earlier)
     }
     let joinedRound = 0
+    // If the key has expired or was deleted, its round is 0 again, and the caller joins anew.
+    const hasPassed = ({ round = 0, entries }: LockLine, id: string) =>
+      round > joinedRound && !entries.some((each) => each.id === id)
     try {
       await member.enter(
         ({ round = 0 }) => {
           joinedRound = round
           return { kind: 'shared', seats: 0 }
         },
-        ({ round = 0, entries }, id) =>
-          round !== joinedRound && !entries.some((each) => each.id === id),
+        hasPassed,
         (line) => endRound(line, parties),
       )
     } catch (error) {
+      // The round may have ended just before the entry could leave. The others have counted it.
+      const isAborted = (error as CassioError).code === 'CASSIO_ABORTED'
+      if (!isAborted && member.wasAdmitted(hasPassed)) return
       if (member.hasLeft) throw error
       if (this.stranded.size === STRANDED_MAX) this.stranded.delete([...this.stranded.keys()][0]!)
       this.stranded.set(member, name)

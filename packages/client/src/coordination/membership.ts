@@ -199,6 +199,11 @@ export class LineMembership implements Held {
     return this.entries.find(({ id }) => id === this.id)
   }
 
+  /** Whether this member has joined, and was admitted when the line was last read. */
+  wasAdmitted(isAdmitted: (line: LockLine, id: string) => boolean): boolean {
+    return this.fence > 0n && isAdmitted(this.line.latest ?? EMPTY, this.id)
+  }
+
   get hasLeft(): boolean {
     return this.leaving !== undefined
   }

@@ -228,6 +228,34 @@ describe('coordination', () => {
     })
   })
 
+  it('barrier: a party arrives as the other times out: both pass, or neither', async () => {
+    await withClients(5, async (cluster, [one, two]) => {
+      const passes = (client: CassioClient, key: string) =>
+        client.coordination.barrier(key, 2, { waitMs: 100 }).then(
+          () => true,
+          () => false,
+        )
+      const outcomes = new Set<string>()
+      for (let lateMs = 90; lateMs < 110; lateMs += 0.25) {
+        const key = `barrier-${lateMs}`
+        const second = cluster.simulation.sleep(lateMs).then(() => passes(two!, key))
+        outcomes.add((await cluster.run(Promise.all([passes(one!, key), second]))).join())
+      }
+      expect([...outcomes].sort()).toEqual(['false,false', 'true,true'])
+    })
+  })
+
+  it('barrier: its key is deleted in a later round: the waiting party does not pass alone', async () => {
+    await withClients(5, async (cluster, [one, two]) => {
+      const arrive = (client = one!) => client.coordination.barrier('barrier', 2, { waitMs: 2_000 })
+      await cluster.run(Promise.all([arrive(), arrive(two)]))
+      const alone = failure(arrive())
+      await cluster.advance(500)
+      await cluster.run(two!.del('barrier'))
+      expect((await cluster.run(alone)).code).toBe('CASSIO_TIMEOUT')
+    })
+  })
+
   it('workers: are asked to stop one by one, the oldest first; a dead one is skipped', async () => {
     await withClients(6, async (cluster, clients) => {
       const left: unknown[] = []
