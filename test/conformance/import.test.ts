@@ -1,9 +1,12 @@
 import { readdir, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
+import { CassioClient } from '@cassiopeia/client'
 import { KeyedRandom } from '@cassiopeia/env'
+import { CassioError } from '@cassiopeia/protocol'
+import { CopiedKeys, type CopyTarget, loadRedis, readSourceUrl } from '@cassiopeia/transfer'
 import { type Child, Cluster, startCassio } from '../integration/processes'
-import { Cleanup, until } from '../integration/world'
+import { CLIENT_DEADLINES, Cleanup, until } from '../integration/world'
 import { chooseSeed } from '../seed'
 import { byTier } from '../tiers'
 import { RawRedis, startRedis, testWith } from './redis-tools'
@@ -16,6 +19,9 @@ const KEYS = 300
 /** Three processes take turns for each key. */
 const COPY_PATIENCE_MS = 60_000
 const PASSWORD = 'a password'
+const OVERLOADED = new CassioError('CASSIO_OVERLOADED', 'too many writes')
+/** Several times as long as an import retries. */
+const RETRIES_MS_MAX = 300_000
 
 /** How each type is read; what has no order is sorted. */
 const READ: Readonly<Record<string, readonly [command: string, ...rest: string[]]>> = {
@@ -85,6 +91,72 @@ describe('import: from a running Redis', () => {
     const args = ['import', url, '--contact', cluster.addresses[0]!, ...flags]
     return startCassio(args, cleanup, { environment: { HOME: home, REDISCLI_AUTH: '' } })
   }
+
+  /** Imports the stream `jobs` in this process, adds a group to it, and ends as by Ctrl-C. */
+  async function importAndEnd(beforeEnd: (client: CassioClient) => void): Promise<void> {
+    await redis.ask('XADD', 'jobs', '1-1', 'f', 'v')
+    const client = new CassioClient({ contactPoints: cluster.addresses, ...CLIENT_DEADLINES })
+    cleanup.add(() => client.disconnect())
+    await client.connect()
+    const end = new AbortController()
+    const ignore = () => {}
+    let nowMs = 0
+    let onFollowed = ignore
+    const followed = new Promise<void>((resolve) => {
+      onFollowed = resolve
+    })
+    const running = new (loadRedis().RedisCopy)(client as unknown as CopyTarget, {
+      login: { address: readSourceUrl(`redis://${address}`), password: undefined },
+      request: {},
+      prefix: '',
+      once: false,
+      copied: CopiedKeys.open(join(home, 'copied')),
+      signal: end.signal,
+      clock: {
+        nowMs: () => nowMs,
+        pause: async (ms) => {
+          nowMs += ms
+          if (nowMs > RETRIES_MS_MAX) throw new Error('the retries do not end')
+        },
+      },
+      onProgress: ignore,
+      onCopied: ignore,
+      onFollowed,
+      onNote: ignore,
+    }).run()
+    await Promise.race([followed, running])
+    await redis.ask('XGROUP', 'CREATE', 'jobs', 'workers', '0')
+    beforeEnd(client)
+    end.abort()
+    await running
+  }
+
+  testWith('redis-server')('a write of the last step fails once: it is repeated', async () => {
+    await start()
+    await importAndEnd((client) => jest.spyOn(client, 'set').mockRejectedValueOnce(OVERLOADED))
+    expect(await ours.ask('XPENDING', 'jobs', 'workers')).toEqual([0, null, null, null])
+  })
+
+  testWith('redis-server')('the last step can read but not write: the import fails', async () => {
+    await start()
+    const ended = importAndEnd((client) => jest.spyOn(client, 'set').mockRejectedValue(OVERLOADED))
+    await expect(ended).rejects.toBe(OVERLOADED)
+  })
+
+  testWith('redis-server')('Redis is emptied during the last step: the streams stay', async () => {
+    await start()
+    await redis.ask('EVAL', "for i = 1, 100 do redis.call('set', i, i) end", 0)
+    const { prototype } = loadRedis().RedisSource
+    await importAndEnd(() => {
+      const spy = jest.spyOn(prototype, 'read')
+      spy.mockImplementation(async function (this: typeof prototype, ...call) {
+        spy.mockRestore()
+        await redis.ask('FLUSHALL')
+        return this.read(...call)
+      })
+    })
+    expect([await redis.ask('DBSIZE'), await ours.ask('XLEN', 'jobs')]).toEqual([0, 1])
+  })
 
   testWith('redis-server')(
     'all types, under writes, killed in between: both sides are equal in the end',

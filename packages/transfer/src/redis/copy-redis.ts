@@ -193,13 +193,7 @@ export class RedisCopy {
   private async follow(): Promise<boolean> {
     const { clock, onFollowed } = this.options
     const fromMs = clock.nowMs()
-    try {
-      await this.feed!.caughtUp()
-    } catch (error) {
-      if (!(error instanceof CassioError)) throw error
-      this.needsPass = true
-      return false
-    }
+    if (!(await this.catchUp())) return false
     this.retryPolicy.succeeded()
     for (const key of this.isFinishing ? this.streams.keys() : []) {
       await this.work.untilBelowLimit()
@@ -210,6 +204,18 @@ export class RedisCopy {
     const hasStreams = this.streams.size > 0
     onFollowed({ behindMs: clock.nowMs() - fromMs, changes: this.totals.changes, hasStreams })
     return true
+  }
+
+  /** Waits for the reports of all changes so far. @returns false when reports were lost. */
+  private async catchUp(): Promise<boolean> {
+    try {
+      await this.feed?.caughtUp()
+      return true
+    } catch (error) {
+      if (!(error instanceof CassioError)) throw error
+      this.needsPass = true
+      return false
+    }
   }
 
   private async openFeed(): Promise<void> {
@@ -301,7 +307,12 @@ export class RedisCopy {
     const name = prefixed(key, prefix) as Buffer
     const wasCopied = copied.has(key)
     if (read === undefined || 'left' in read) {
+      // The last step reads all streams, even if Redis has just been emptied or restarted. Only a
+      // pass can tell that from deletions (`followDeletions`).
+      const isLastRead = this.isFinishing && this.streams.lastCopyOf(key) !== undefined
+      if (isLastRead) await this.catchUp()
       this.streams.forget(key)
+      if (isLastRead && this.needsPass) return
       this.left.note(key, read?.left)
       // A key that Redis reports as MOVED or NOPERM may still exist unchanged, so keep its copy.
       const isHidden = read?.left.what === 'moved' || read?.left.what === 'denied'
@@ -352,7 +363,9 @@ export class RedisCopy {
     const digest = await digestOf(found)
     const isSame = last.digest.equals(digest)
     if (isSame && last.expiresAtMs === found.expiresAtMs) return true
-    const there = await digestOfKey(this.target, name, this.options.request, this.retryPolicy)
+    // A successful read must not extend the retries of the write that follows it.
+    const readRetries = new RetryPolicy(this.options.clock, isTransient)
+    const there = await digestOfKey(this.target, name, this.options.request, readRetries)
     // An earlier attempt of this copy may have been written.
     if (there === undefined || [last.digest, digest].some((each) => each.equals(there.digest))) {
       return false
