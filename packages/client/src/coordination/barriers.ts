@@ -37,8 +37,10 @@ export class Barriers {
       )
     } catch (error) {
       // The round may have ended just before the entry could leave. The others have counted it.
-      const isAborted = (error as CassioError).code === 'CASSIO_ABORTED'
-      if (!isAborted && member.wasAdmitted(hasPassed)) return
+      if (member.wasAdmitted(hasPassed)) {
+        if ((error as CassioError).code === 'CASSIO_ABORTED') throw asUnknown(error)
+        return
+      }
       if (member.hasLeft) throw error
       if (this.stranded.size === STRANDED_MAX) this.stranded.delete([...this.stranded.keys()][0]!)
       this.stranded.set(member, name)

@@ -134,6 +134,7 @@ export class LineMembership implements Held {
     const poll = async (read: () => Promise<unknown>): Promise<boolean> =>
       (await pollUntil(this.ports, untilMs, read)) === ABOVE_RATE
     try {
+      signal?.throwIfAborted()
       await join()
       for (;;) {
         await poll(() => step(this.line))

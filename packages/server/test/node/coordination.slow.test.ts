@@ -245,6 +245,31 @@ describe('coordination', () => {
     })
   })
 
+  it('barrier: a wait is aborted after its round has counted it: applied is unknown', async () => {
+    await withClients(5, async (cluster, [one, two]) => {
+      const end = new AbortController()
+      const first = failure(one!.coordination.barrier('barrier', 2, { signal: end.signal }))
+      await cluster.advance(500)
+      cluster.partition([[NAMES[0]!], [0, 1, 2, NAMES[1]!]])
+      await cluster.run(two!.coordination.barrier('barrier', 2))
+      end.abort()
+      cluster.heal()
+      expect(await cluster.run(first)).toMatchObject({ code: 'CASSIO_ABORTED', applied: 'unknown' })
+    })
+  })
+
+  it('barrier: the signal has fired before the call: the caller is not counted', async () => {
+    await withClients(5, async (cluster, [one, two]) => {
+      const first = failure(one!.coordination.barrier('barrier', 2, { waitMs: 2_000 }))
+      await cluster.advance(500)
+      const second = failure(
+        two!.coordination.barrier('barrier', 2, { signal: AbortSignal.abort() }),
+      )
+      expect(await cluster.run(second)).toMatchObject({ code: 'CASSIO_ABORTED', applied: 'none' })
+      expect((await cluster.run(first)).code).toBe('CASSIO_TIMEOUT')
+    })
+  })
+
   it('barrier: its key is deleted in a later round: the waiting party does not pass alone', async () => {
     await withClients(5, async (cluster, [one, two]) => {
       const arrive = (client = one!) => client.coordination.barrier('barrier', 2, { waitMs: 2_000 })
