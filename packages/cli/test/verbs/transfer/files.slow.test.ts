@@ -194,6 +194,14 @@ describe('transfer: put and fetch', () => {
     expect(await client.files.info(stored)).toMatchObject({ name: 'backup-8', references: 2 })
   })
 
+  test('put: two links to one file count twice', async () => {
+    writeFileSync(join(directory, 'linked'), 'a linked file')
+    for (const link of ['monday', 'tuesday']) symlinkSync('linked', join(directory, link))
+    const stored = String((await run('put @monday')).out).trim()
+    expect((await run('put @tuesday')).notes).toEqual([])
+    expect(await client.files.info(stored)).toMatchObject({ name: 'tuesday', references: 2 })
+  })
+
   test('put: the same file counts once, also after others have put and deleted it', async () => {
     writeFileSync(join(directory, 'once'), 'x'.repeat(10_000))
     const put = async () => JSON.parse(String((await run('put @once --json')).out))

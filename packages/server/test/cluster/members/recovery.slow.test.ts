@@ -1,7 +1,9 @@
 import { deepTest } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { afterUse, isUsed } from '../../../src/cluster/members/recovery'
+import { Membership } from '../../../src/cluster/topology/membership'
 import { connectClient, failure, withCluster } from '../../node/support'
+import { withAccess } from '../access/support'
 
 // Fewer partitions move sooner.
 const node = { partitionBits: 10 }
@@ -128,6 +130,32 @@ describe('recovery', () => {
       expect([0, 1].filter((index) => cluster.node(index).leadsVoters)).toHaveLength(1)
     })
   })
+
+  it('recovery: the newer map of the other voters is late: they do not count as lost', () =>
+    withAccess(async (world, cluster) => {
+      await world.add('ryan')
+      await cluster.advance(1_000)
+      const { epoch } = cluster.node(2)
+      cluster.kill(2)
+      await cluster.advance(5_000)
+      await world.add('anna')
+      await cluster.advance(1_000)
+      const { offer } = Membership.prototype
+      const spy = jest.spyOn(Membership.prototype, 'offer')
+      spy.mockImplementation(function (this: Membership, map) {
+        if (map.epoch !== epoch + 1) offer.call(this, map)
+      })
+      try {
+        await cluster.run(cluster.restart(2, { recover: true }))
+        await cluster.advance(RECOVERED_MS)
+      } finally {
+        spy.mockRestore()
+      }
+      const view = cluster.node(2).context.view!
+      expect(view.peers.filter((peer) => view.awaitsMapOf(peer))).toHaveLength(2)
+      await cluster.advance(5_000)
+      expect(epochs(cluster)).toEqual([epoch + 1, epoch + 1, epoch + 1])
+    }))
 
   it('recovery: a power cut at any step: it has finished, or can be started again', async () => {
     await withCluster({ nodes: 3, seed: 5, node }, async (cluster) => {
