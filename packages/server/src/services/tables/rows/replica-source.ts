@@ -376,7 +376,8 @@ export class ReplicaSource implements TableSource {
     while (context.pause !== undefined) await context.pause
     let count = 0
     for (const { cells } of answer.pages) count += cells.length
-    context.count(count)
+    // An empty page costs time too, and an IN list can ask for thousands.
+    context.count(Math.max(count, answer.pages.length))
     this.charge(count * CELL_OBJECT_BYTES)
     return answer
   }
