@@ -109,7 +109,8 @@ test('roles: nodes are down: a warning names one; without a majority, logins sti
     expect(warnings).toEqual([expect.stringContaining(cluster.contactPoints[victim]!)])
     cluster.kill(3 - victim)
     const error = await failureOf(cluster.run(root.query('DROP ROLE readers')))
-    expect(codeNameOf(error)).toBe('writeTimeout')
+    // Only a node that still leads the voters has proposed the change.
+    expect(['writeTimeout', 'unavailable']).toContain(codeNameOf(error))
     const app = await world.connect(0, APP)
     expect((await cluster.run(app.query('LIST ALL OF app'))).rows).toHaveLength(1)
   }))

@@ -2,7 +2,7 @@ import { CELL_STAMP_AT, keyHash, STAMP_BYTES } from '@cassiopeia/protocol'
 import { deepOnly, deepTest } from '../../../../../test/tiers'
 import { connectClient } from '../../node/support'
 import { keysOf } from '../coordinator/two-sites'
-import { acceptIn, cellsIn, withScene } from '../paxos/home/home-scene'
+import { acceptIn, cellsIn, losePlain, withScene } from '../paxos/home/home-scene'
 import { partsOf } from '../transactions/internals'
 import { holdersOf, partitionOf, proposedAt } from './lost-holders'
 
@@ -73,6 +73,8 @@ deepTest('lost: half of the home: the next home keeps a plain write that a round
       const [west] = cluster.nodesIn('west')
       const [cell] = await cellsIn(cluster, 'k', [west!])
       for (const node of cluster.nodesIn('east')) cluster.kill(node)
+      // A replica that has the write would refuse the round's cell.
+      losePlain(cluster, 'west')
       await cluster.run(north.set('k', 'plain', { consistency: 'LOCAL_QUORUM' }))
       await cluster.advance(500)
       const nowMs = cluster.node(west!).context.wallMs()
