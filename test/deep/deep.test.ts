@@ -162,6 +162,15 @@ test.each([
   expect(jobs.map(({ id }: { id: string }) => id).join()).toMatch(expected)
 })
 
+test('deep: a file with tiers but no seeds: runs once, in the stage full', () => {
+  const stagesOf = (file: string) =>
+    jobsOf(STAGES)
+      .filter(({ path }: { path?: string }) => path === file)
+      .map(({ stage }: { stage: { name: string } }) => stage.name)
+  expect(stagesOf('test/formats/sql.test.ts')).toEqual(['full'])
+  expect(stagesOf('test/sim/sql.test.ts')).toEqual(['full', 'seeds'])
+})
+
 test('deep: each stage: has jobs, whose ids are unique', () => {
   const jobs: { id: string; stage: object }[] = jobsOf(STAGES)
   expect(new Set(jobs.map(({ stage }) => stage)).size).toBe(STAGES.length)

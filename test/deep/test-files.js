@@ -7,6 +7,8 @@ const ROOT = join(__dirname, '../..')
 /** Stands for the simulator among the imported modules. Tests get it from a package's index. */
 const SIMULATOR = 'the simulator'
 const SIMULATES = /\bsimulated: true|\bnew Simulation\(/
+/** `tiers.ts` imports `seed.ts`, but new seeds change only those of its users that match this. */
+const USES_SEEDS = /\bdeepTestSeeds\b|\bCASSIO_TEST_(SEED|AMOUNT)\b/
 
 /** For each module of the tests, the modules that import it. Read on first use. */
 let importers
@@ -17,13 +19,14 @@ function readImporters() {
     ...readdirSync(join(ROOT, 'packages')).map((it) => `packages/${it}/test`),
   ]
   const found = new Map()
-  for (const path of folders.flatMap(modulesIn)) {
+  for (const path of folders.flatMap(modulesIn).filter((it) => it !== 'test/tiers.ts')) {
     const text = readFileSync(join(ROOT, path), 'utf8')
     const add = (imported) => found.set(imported, [...(found.get(imported) ?? []), path])
     for (const [, target] of text.matchAll(/ from '(\.[^']*)'/g)) {
       add(`${posix.join(posix.dirname(path), target)}.ts`)
     }
     if (SIMULATES.test(text)) add(SIMULATOR)
+    if (USES_SEEDS.test(text)) add('test/seed.ts')
   }
   return found
 }
