@@ -303,7 +303,8 @@ deepTest('conditions: cutoffs refuse listed cells at level 7: it waits for a pro
         const [{ partition }] = write.mock.calls[0]!
         const leader = partsOf(write.mock.contexts[0] as HeaderStore)
         write.mockRestore()
-        await cluster.advance(2_000)
+        // This is less than the lag of repair, so no proof covers the listed cells yet.
+        await cluster.advance(500)
         // A comparison has raised the cutoffs, and has then broken off.
         const old = new CassioError('CASSIO_STAMP_OLD', 'refused')
         const refusal = jest.spyOn(leader.rows, 'writeStamped').mockRejectedValue(old)
