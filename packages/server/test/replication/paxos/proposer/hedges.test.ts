@@ -55,14 +55,15 @@ test('spare replicas: a busy key: all replicas store each version', async () => 
 test('spare replicas: keys that change once: all replicas get them, and only a majority is prepared', async () => {
   await withCluster(THREE, async (cluster) => {
     const client = await RespClient.dial(cluster)
-    const [, spare] = await warm(cluster, client)
+    await warm(cluster, client)
     await cluster.advance(2 * HOLD_MS)
     jest.restoreAllMocks()
     const [prepares, accepts] = [counted(cluster, 'prepare'), counted(cluster, 'accept')]
     await repeat(cluster, 20, (i) => client.ask('INCR', `once-${i}`))
     await cluster.advance(2 * HOLD_MS)
     expect(accepts()).toEqual([20, 20, 20])
-    expect(prepares()[spare]).toBeLessThan(5)
+    // The two other replicas change places if one of them is late.
+    expect(prepares()[1]! + prepares()[2]!).toBeLessThan(20 + 5)
   })
 })
 
