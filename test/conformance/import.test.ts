@@ -93,7 +93,7 @@ describe('import: from a running Redis', () => {
   }
 
   /** Imports the stream `jobs` in this process, adds a group to it, and ends as by Ctrl-C. */
-  async function importAndEnd(beforeEnd: (client: CassioClient) => void): Promise<void> {
+  async function importAndEnd(beforeEnd: (client: CassioClient) => unknown): Promise<void> {
     await redis.ask('XADD', 'jobs', '1-1', 'f', 'v')
     const client = new CassioClient({ contactPoints: cluster.addresses, ...CLIENT_DEADLINES })
     cleanup.add(() => client.disconnect())
@@ -126,9 +126,26 @@ describe('import: from a running Redis', () => {
     }).run()
     await Promise.race([followed, running])
     await redis.ask('XGROUP', 'CREATE', 'jobs', 'workers', '0')
-    beforeEnd(client)
+    await beforeEnd(client)
     end.abort()
     await running
+  }
+
+  /** Adds enough keys for the import to tell an emptied Redis from deletions. */
+  const addKeys = () => redis.ask('EVAL', "for i = 1, 100 do redis.call('set', i, i) end", 0)
+
+  /** Empties Redis just before the import sends it the first command that `isDue` selects. */
+  function flushBefore(isDue: (words: readonly unknown[]) => boolean): void {
+    const { prototype } = loadRedis().RedisSource
+    const { call } = prototype
+    let flushed: Promise<unknown> | undefined
+    const spy = jest.spyOn(prototype, 'call')
+    cleanup.add(() => spy.mockRestore())
+    spy.mockImplementation(async function (this: typeof prototype, ...words) {
+      if (isDue(words)) flushed ??= redis.ask('FLUSHALL')
+      await flushed
+      return call.apply(this, words)
+    })
   }
 
   testWith('redis-server')('a write of the last step fails once: it is repeated', async () => {
@@ -145,17 +162,39 @@ describe('import: from a running Redis', () => {
 
   testWith('redis-server')('Redis is emptied during the last step: the streams stay', async () => {
     await start()
-    await redis.ask('EVAL', "for i = 1, 100 do redis.call('set', i, i) end", 0)
-    const { prototype } = loadRedis().RedisSource
-    await importAndEnd(() => {
-      const spy = jest.spyOn(prototype, 'read')
-      spy.mockImplementation(async function (this: typeof prototype, ...call) {
-        spy.mockRestore()
-        await redis.ask('FLUSHALL')
-        return this.read(...call)
-      })
-    })
+    await addKeys()
+    await importAndEnd(() => flushBefore(([command]) => command === 'TYPE'))
     expect([await redis.ask('DBSIZE'), await ours.ask('XLEN', 'jobs')]).toEqual([0, 1])
+  })
+
+  testWith('redis-server')('Redis is emptied while changes wait: their keys stay', async () => {
+    await start()
+    await addKeys()
+    await importAndEnd(() => {
+      flushBefore(([command]) => command === 'TYPE')
+      return addKeys()
+    })
+    expect([await redis.ask('DBSIZE'), await ours.ask('DBSIZE')]).toEqual([0, 101])
+  })
+
+  testWith('redis-server')('Redis reports no changes, and is emptied: the keys stay', async () => {
+    await start()
+    await addKeys()
+    await redis.ask('ACL', 'SETUSER', 'default', '-client')
+    await importAndEnd(() => flushBefore(([command]) => command === 'TYPE'))
+    expect([await redis.ask('DBSIZE'), await ours.ask('DBSIZE')]).toEqual([0, 101])
+  })
+
+  testWith('redis-server')('Redis is emptied between two pages: the list stays whole', async () => {
+    await start()
+    await addKeys()
+    const item = 'x'.repeat(100_000)
+    await redis.ask('RPUSH', 'list', ...Array(50).fill(item))
+    await importAndEnd(() => {
+      flushBefore(([command, , from]) => command === 'LRANGE' && from !== '0')
+      return redis.ask('LSET', 'list', 0, item)
+    })
+    expect([await redis.ask('DBSIZE'), await ours.ask('LLEN', 'list')]).toEqual([0, 50])
   })
 
   testWith('redis-server')(

@@ -162,6 +162,8 @@ export class RedisCopy {
     const once = this.options.once || this.isFinishing
     if (this.needsPass) {
       const fromMs = clock.nowMs()
+      // Keys that were queued before Redis was emptied must still see `needsPass`.
+      await this.work.done()
       await this.retry(() => this.openFeed())
       this.needsPass = false
       const isWhole = await this.pass()
@@ -307,13 +309,9 @@ export class RedisCopy {
     const name = prefixed(key, prefix) as Buffer
     const wasCopied = copied.has(key)
     if (read === undefined || 'left' in read) {
-      // The last step reads all streams, even if Redis has just been emptied or restarted. Only a
-      // pass can tell that from deletions (`followDeletions`).
-      const isLastRead = this.isFinishing && this.streams.lastCopyOf(key) !== undefined
-      if (isLastRead) await this.catchUp()
       this.streams.forget(key)
-      if (isLastRead && this.needsPass) return
       this.left.note(key, read?.left)
+      if (read === undefined && wasCopied && (await this.leavesToPass(isChange))) return
       // A key that Redis reports as MOVED or NOPERM may still exist unchanged, so keep its copy.
       const isHidden = read?.left.what === 'moved' || read?.left.what === 'denied'
       if (wasCopied && !isHidden) await this.remove(name)
@@ -330,7 +328,7 @@ export class RedisCopy {
     }
     let bytes: number | undefined
     try {
-      bytes = await this.write(name, found)
+      bytes = await this.write(key, name, found)
     } catch (error) {
       const reason = reasonOf(error)
       if (reason === undefined) throw error
@@ -347,6 +345,16 @@ export class RedisCopy {
       this.totals.keys += 1
       this.totals.bytes += key.length + bytes
     }
+  }
+
+  /**
+   * Whether a pass must decide on a copied key that is gone. Redis may have been emptied or
+   * restarted since the key was queued, and only `followDeletions` can tell that from a deletion.
+   */
+  private async leavesToPass(isChange: boolean): Promise<boolean> {
+    if (!isChange && this.mayHaveCopies) return true
+    await this.catchUp()
+    return this.needsPass
   }
 
   /**
@@ -384,8 +392,9 @@ export class RedisCopy {
     return there?.isSameValue === true && there.expiresAtMs === found.expiresAtMs
   }
 
-  /** @returns the size of what was written. Undefined if the import was interrupted. */
+  /** @returns the size of what was written. Undefined if interrupted, or if the key is gone. */
   private async write(
+    key: Buffer,
     name: Buffer,
     found: SourceValue | SourceCollection,
   ): Promise<number | undefined> {
@@ -408,8 +417,9 @@ export class RedisCopy {
         this.pagedBytes += page.length
         if (!this.totals.complete) this.options.onProgress(this.progress)
       }
-      // No pages at all means that the key has just been deleted in Redis.
-      await (bytes > 0 ? staged.commit(expiry) : target.del(name, request))
+      // The pages of a key that is gone are incomplete. A report or a pass finds its deletion.
+      if (bytes === 0 || !(await this.source.has(key))) return undefined
+      await staged.commit(expiry)
       return bytes
     } finally {
       this.pagedBytes -= bytes
