@@ -22,10 +22,10 @@ export class Barriers {
       await earlier.release()
       this.stranded.delete(earlier)
     }
-    let joinedRound = 0
+    let joinedRound: number | undefined
     // If the key has expired or was deleted, its round is 0 again, and the caller joins anew.
     const hasPassed = ({ round = 0, entries }: LockLine, id: string) =>
-      round > joinedRound && !entries.some((each) => each.id === id)
+      round > joinedRound! && !entries.some((each) => each.id === id)
     try {
       await member.enter(
         ({ round = 0 }) => {
@@ -37,11 +37,14 @@ export class Barriers {
       )
     } catch (error) {
       // The round may have ended just before the entry could leave. The others have counted it.
+      const isAborted = (error as CassioError).code === 'CASSIO_ABORTED'
       if (member.wasAdmitted(hasPassed)) {
-        if ((error as CassioError).code === 'CASSIO_ABORTED') throw asUnknown(error)
+        if (isAborted) throw asUnknown(error)
         return
       }
-      if (member.hasLeft) throw error
+      // They may also have counted an entry whose join got no answer.
+      const isJoinUnsure = isAborted && joinedRound !== undefined && member.fence === 0n
+      if (member.hasLeft) throw isJoinUnsure ? asUnknown(error) : error
       if (this.stranded.size === STRANDED_MAX) this.stranded.delete([...this.stranded.keys()][0]!)
       this.stranded.set(member, name)
       throw asUnknown(error)

@@ -1,4 +1,5 @@
 import type { CassioClient, Held } from '@cassiopeia/client'
+import { CassioError } from '@cassiopeia/protocol'
 import { byTier } from '../../../../test/tiers'
 import type { SimulatedCluster } from '../../src'
 import { connectClient, failure, withCluster } from './support'
@@ -255,6 +256,24 @@ describe('coordination', () => {
       end.abort()
       cluster.heal()
       expect(await cluster.run(first)).toMatchObject({ code: 'CASSIO_ABORTED', applied: 'unknown' })
+    })
+  })
+
+  it('barrier: a wait is aborted while its join is unanswered: applied is unknown', async () => {
+    await withClients(5, async (cluster, [one, two]) => {
+      const other = two!.coordination.barrier('barrier', 2)
+      await cluster.advance(500)
+      const end = new AbortController()
+      const set = one!.set.bind(one)
+      jest.spyOn(one!, 'set').mockImplementation(async (...call) => {
+        const receipt = await set(...call)
+        if (!receipt.applied) return receipt
+        await other
+        end.abort()
+        throw new CassioError('CASSIO_TIMEOUT', 'the answer is lost', { applied: 'unknown' })
+      })
+      const late = failure(one!.coordination.barrier('barrier', 2, { signal: end.signal }))
+      expect(await cluster.run(late)).toMatchObject({ code: 'CASSIO_ABORTED', applied: 'unknown' })
     })
   })
 
