@@ -123,12 +123,14 @@ deepTest('map: it does not fit on the disk of a single node: it is written later
     faults.quotaBytes = 1
     return keep(map)
   })
-  const names = async () => (await site.run(site.client.access.users())).users.map((u) => u.name)
+  const storedEpoch = async () => (await site.run<Internal>(mapStore.read())).epoch
+  const epoch = await storedEpoch()
   await site.run(site.client.access.addUser('ann'))
-  expect(await names()).toEqual([])
+  expect(await storedEpoch()).toBe(epoch)
   faults.quotaBytes = Number.POSITIVE_INFINITY
   await site.cluster.advance(5_000)
-  expect(await names()).toEqual(['ann'])
+  expect(await storedEpoch()).toBe(epoch + 1)
+  expect((await site.run(site.client.access.users())).users).toMatchObject([{ name: 'ann' }])
 })
 
 deepTest(
