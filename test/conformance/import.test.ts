@@ -185,6 +185,42 @@ describe('import: from a running Redis', () => {
     expect([await redis.ask('DBSIZE'), await ours.ask('DBSIZE')]).toEqual([0, 101])
   })
 
+  testWith('redis-server')('Redis is emptied as deletions are sought: the keys stay', async () => {
+    await start()
+    await addKeys()
+    await redis.ask('ACL', 'SETUSER', 'default', '-client')
+    await importAndEnd(() => {
+      let looked = 0
+      // The last pass reads 101 keys, and then looks for the cluster's 102 keys twice.
+      flushBefore(([command]) => /^(TYPE|EXISTS)$/.test(`${command}`) && ++looked > 101 + 102)
+      return redis.ask('RENAME', '1', 'renamed')
+    })
+    expect([await redis.ask('DBSIZE'), await ours.ask('DBSIZE')]).toEqual([0, 102])
+  })
+
+  testWith('redis-server')(
+    'another database is emptied in each pass: deletions follow',
+    async () => {
+      await start()
+      await addKeys()
+      await redis.ask('ACL', 'SETUSER', 'default', '-exists')
+      const flushOther = "redis.call('del', 1) redis.call('select', 1) redis.call('flushdb')"
+      const { prototype } = loadRedis().RedisSource
+      let passes = 0
+      await importAndEnd(() => {
+        const spy = jest.spyOn(prototype, 'size').mockImplementation(async () => {
+          if ((await ours.ask('EXISTS', '1')) === 1 && ++passes < 5) {
+            await redis.ask('EVAL', flushOther, 0)
+          }
+          return 100
+        })
+        cleanup.add(() => spy.mockRestore())
+        return redis.ask('EVAL', flushOther, 0)
+      })
+      expect([passes, await ours.ask('EXISTS', '1')]).toEqual([1, 0])
+    },
+  )
+
   testWith('redis-server')('Redis is emptied between two pages: the list stays whole', async () => {
     await start()
     await addKeys()

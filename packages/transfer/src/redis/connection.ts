@@ -67,7 +67,7 @@ export class RedisConnection {
     })
     socket.setKeepAlive(true, KEEP_ALIVE_MS)
     socket.setNoDelay(true)
-    socket.setTimeout(REPLY_TIMEOUT_MS, () => {
+    socket.setTimeout(REPLY_TIMEOUT_MS).on('timeout', () => {
       if (this.waiting.length > this.answered) this.end('Redis does not answer')
     })
     socket.on('data', (chunk) => {

@@ -2,7 +2,13 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { digestOfKey, StagedWrite } from '@cassiopeia/backup'
 import { StoredValue } from '@cassiopeia/client'
 import { type RetryClock, RetryPolicy } from '@cassiopeia/env'
-import { CassioError, FeatureLevel, featureLevelOf, isTransient } from '@cassiopeia/protocol'
+import {
+  CassioError,
+  FeatureLevel,
+  featureLevelOf,
+  isTransient,
+  KeyMap,
+} from '@cassiopeia/protocol'
 import type { CopyTarget, TransferRequest } from '../common/client'
 import type { Progress } from '../common/progress'
 import { prefixed } from '../import/run-import'
@@ -102,6 +108,8 @@ export class RedisCopy {
   private readonly retryPolicy: RetryPolicy
   private readonly work = new KeyQueue((...job) => this.attempt(...job))
   private readonly streams = new CopiedStreams()
+  /** The keys that this pass has found to be deleted in Redis, by their Latin-1 form. */
+  private deleted = new KeyMap<Buffer>()
   private feed: ChangeFeed | undefined
   private reportsChanges = true
   /** Whether keys may differ from Redis without a reported change, so that a pass is due. */
@@ -182,7 +190,7 @@ export class RedisCopy {
       await pause(Math.min(PASS_PAUSE_MAX_MS, Math.max(PASS_PAUSE_MIN_MS, passMs)), signal)
       return false
     }
-    if (!(await this.follow()) || this.needsPass) return false
+    if (!(await this.follow())) return false
     if (once) return true
     await pause(FOLLOW_EVERY_MS, signal)
     return false
@@ -202,6 +210,8 @@ export class RedisCopy {
       this.work.add(key, true)
     }
     await this.work.done()
+    // Deletions may have been left to the pass.
+    if (this.needsPass) return false
     if (this.isFinishing || this.streams.size === 0) this.totals.upToMs = fromMs
     const hasStreams = this.streams.size > 0
     onFollowed({ behindMs: clock.nowMs() - fromMs, changes: this.totals.changes, hasStreams })
@@ -241,9 +251,9 @@ export class RedisCopy {
       this.mayHaveCopies = true
     }
     await this.work.done()
-    if (this.mayHaveCopies) await this.followDeletions()
+    const isWhole = !this.mayHaveCopies || (await this.followDeletions())
     this.mayHaveCopies = true
-    return !this.isCancelled()
+    return isWhole && !this.isCancelled()
   }
 
   private readonly isCancelled = (): boolean => this.options.signal.aborted && !this.isFinishing
@@ -270,15 +280,21 @@ export class RedisCopy {
     }
   }
 
-  /** Deletes from the cluster the keys that were copied and that Redis no longer has. */
-  private async followDeletions(): Promise<void> {
+  /**
+   * Deletes from the cluster the keys that were copied and that Redis no longer has.
+   * @returns false if another pass is needed.
+   */
+  private async followDeletions(): Promise<boolean> {
     const { copied, prefix, onNote } = this.options
-    if (copied.size === 0) return
+    if (copied.size === 0) return true
     const { source, target, isCancelled } = this
     const retry = <Result>(call: () => Promise<Result>) => this.retry(call)
     const search = { source, target, copied, prefix, isCancelled, retry }
-    const missing = await findDeleted(search, () => {})
-    if (missing.gone === 0 || isCancelled()) return
+    const deleted = new KeyMap<Buffer>()
+    let missing = await findDeleted(search, (key) => deleted.set(key.toString('latin1'), key))
+    // Redis may have been emptied late in that search. A second one then misses all keys.
+    if (missing.gone > 0 && !hasLostItsData(missing)) missing = await findDeleted(search, () => {})
+    if (isCancelled()) return false
     if (hasLostItsData(missing)) {
       const [gone, all] = [missing.gone, missing.copied].map((keys) => keys.toLocaleString('en'))
       onNote(
@@ -288,11 +304,13 @@ export class RedisCopy {
       // so that the missing ones are never deleted. Another pass records the keys that Redis still
       // has.
       copied.forget()
-      this.needsPass = true
-      return
+      return false
     }
-    await findDeleted(search, (key) => this.work.add(key, true))
+    this.deleted = deleted
+    for (const key of deleted.values()) this.work.add(key, true)
     await this.work.done()
+    deleted.clear()
+    return true
   }
 
   private async attempt(...[key, isChange, reserve]: Parameters<Work>): Promise<void> {
@@ -311,7 +329,7 @@ export class RedisCopy {
     if (read === undefined || 'left' in read) {
       this.streams.forget(key)
       this.left.note(key, read?.left)
-      if (read === undefined && wasCopied && (await this.leavesToPass(isChange))) return
+      if (read === undefined && wasCopied && (await this.leavesToPass(key, isChange))) return
       // A key that Redis reports as MOVED or NOPERM may still exist unchanged, so keep its copy.
       const isHidden = read?.left.what === 'moved' || read?.left.what === 'denied'
       if (wasCopied && !isHidden) await this.remove(name)
@@ -351,7 +369,8 @@ export class RedisCopy {
    * Whether a pass must decide on a copied key that is gone. Redis may have been emptied or
    * restarted since the key was queued, and only `followDeletions` can tell that from a deletion.
    */
-  private async leavesToPass(isChange: boolean): Promise<boolean> {
+  private async leavesToPass(key: Buffer, isChange: boolean): Promise<boolean> {
+    if (this.deleted.has(key.toString('latin1'))) return false
     if (!isChange && this.mayHaveCopies) return true
     await this.catchUp()
     return this.needsPass

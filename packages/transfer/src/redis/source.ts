@@ -78,7 +78,7 @@ export class RedisSource {
 
   /** Whether the key exists. Also true if Redis refuses to say, as for a key that has moved. */
   async has(key: Buffer): Promise<boolean> {
-    return (await this.call('EXISTS', key).catch(ifRefused(1))) !== 0
+    return (await this.call('TYPE', key).catch(ifRefused(''))) !== 'none'
   }
 
   /** The fields of a section of INFO; empty if Redis refuses the command. */
