@@ -328,8 +328,13 @@ describe('processes: upgrade of a released cluster', () => {
         const answers = await Promise.all(cluster.addresses.slice(1).map(ask))
         return answers.every(({ ok }) => ok)
       })
-      const early = client.set('lock', 'a', { ifAbsent: true })
-      await expect(early).rejects.toThrow(/has no atomic operations: upgrade it/)
+      // The keys have different leaders, so some calls reach a node that would forward them.
+      for (const key of ['lock', ...'abcdefghijklmnopqrst']) {
+        await expect(client.set(key, 'a', { ifAbsent: true })).rejects.toMatchObject({
+          message: expect.stringMatching(/has no atomic operations: upgrade it/),
+          applied: 'none',
+        })
+      }
       // Changes are known by those that are upgraded, as long as they are enough.
       const watch = client.watch({ prefix: 'watched' })
       await watch.started

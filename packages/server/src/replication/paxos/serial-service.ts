@@ -197,7 +197,9 @@ export class SerialService {
       time,
       ports,
       hasLeaders: tuning.hasLeaders,
-      view: () => this.view,
+      // The leader would refuse too, and this node's refusal of the retry would say 'unknown'.
+      view: () =>
+        this.view && this.findUnsupported(this.view)?.isSerial === false ? undefined : this.view,
       home: () => this.home,
       partitionOf: (key) => this.partitionOf(key),
     })
