@@ -138,9 +138,13 @@ export class KeyQueue {
     return declined.length > 0
   }
 
-  /** Puts operations back at the front of the queue. */
+  /**
+   * Puts operations back at the front of the queue, but behind those that need not wait for locks.
+   * Otherwise operations that wait for a lock could fill every round, and keep out its release.
+   */
   putBack(jobs: readonly Job[]): void {
-    this.jobs.unshift(...jobs)
+    const at = this.jobs.findIndex(({ task }) => task.seesLocks !== true)
+    this.jobs.splice(at < 0 ? this.jobs.length : at, 0, ...jobs)
   }
 
   rejectLate(nowMs: number, errorOf: (job: Job) => CassioError): void {
