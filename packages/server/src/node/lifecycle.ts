@@ -85,7 +85,7 @@ export class Lifecycle {
     try {
       await membership.start(stored)
     } catch (error) {
-      membership.close()
+      void membership.close()
       this.services.redis.remoteSubscribers.close()
       await acceptor.close()
       gate.open()
@@ -190,7 +190,7 @@ export class Lifecycle {
     parts.calls.close()
     parts.remoteRate.close()
     parts.joining?.close()
-    services.membership.close()
+    const mapKept = services.membership.close()
     const blocksKept = services.keyspaces.service?.close()
     await Promise.all([services.mover.close(), services.repair.close(), sqlClosed, blocksKept])
     if (tablesClosed !== undefined) await tablesClosed
@@ -199,7 +199,7 @@ export class Lifecycle {
     services.transport.repeatedLines.close()
     services.context.keyService.silence.close()
     const spansSent = parts.tracing?.close()
-    await Promise.all([parts.hints.close(), promisesKept, parts.audit.close()])
+    await Promise.all([parts.hints.close(), promisesKept, parts.audit.close(), mapKept])
     await parts.spare.close()
     if (this.isRefused && parts.settings.rejoin) {
       const { latest } = services.membership

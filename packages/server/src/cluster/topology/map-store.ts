@@ -52,8 +52,13 @@ export class MapStore {
     return map
   }
 
-  close(): void {
+  /**
+   * Resolves when the maps received so far are on disk. A drained node gets its last map just
+   * before its removal, and needs that map to prove that it has handed its data over.
+   */
+  close(): Promise<void> | undefined {
     this.closed = true
+    return this.writing
   }
 
   /** The map that is being written; otherwise the one in use. */
@@ -76,7 +81,7 @@ export class MapStore {
    * when such a map is in use, or the node has failed.
    */
   async keep(map: ClusterMap): Promise<void> {
-    if (map.epoch > this.epoch) {
+    if (map.epoch > this.epoch && !this.closed) {
       const known = this.newestReceived
       this.next = known !== undefined && known.epoch > map.epoch ? known : map
       this.writing ??= this.write()
@@ -88,11 +93,11 @@ export class MapStore {
   tick(): void {
     const { unwritten } = this
     this.unwritten = undefined
-    if (unwritten !== undefined && !this.closed) void this.keep(unwritten)
+    if (unwritten !== undefined) void this.keep(unwritten)
   }
 
   private async write(): Promise<void> {
-    while (this.next !== undefined && !this.closed) {
+    while (this.next !== undefined) {
       const map = this.next
       invariant(map.epoch > (this.map?.epoch ?? 0), 'only a newer map replaces the one on disk')
       try {

@@ -232,13 +232,14 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     this.founding.guard.forbid()
   }
 
-  close(): void {
+  close(): Promise<void> | undefined {
     this.closed = true
     this.founding.close()
-    this.mapStore.close()
+    const mapKept = this.mapStore.close()
     this.seeds.close()
     this.changes.authority.close()
     for (const peer of this.peers) peer.close()
+    return mapKept
   }
 
   /** Checks a peer that dials this node. @throws CassioError that tells why it is refused. */
