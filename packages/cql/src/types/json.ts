@@ -24,7 +24,8 @@ const JSON_LENGTH_MAX = 64 * 1024 * 1024
 /** Quotes a text as Cassandra does, which writes the escapes of control characters in capitals. */
 export function jsonString(text: string): string {
   const json = JSON.stringify(text)
-  if (!json.includes('\\u')) return json
+  // A search of `json` for escapes would be twenty times slower if it is full of backslashes.
+  if (!/[^\b\t\n\f\r -\uffff]/.test(text) && text.isWellFormed()) return json
   return json.replace(/\\(?:u(.{4})|.)/g, (all, hex?: string) =>
     hex === undefined ? all : `\\u${hex.toUpperCase()}`,
   )

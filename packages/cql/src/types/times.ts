@@ -105,12 +105,15 @@ function zoneOffsetMs(zone: string, localMs: number): number | undefined {
   }
 }
 
-/** @throws RangeError if there is no such zone. */
+/**
+ * Only the offset is used. A weekday is printed in half the time of the default, which is the date.
+ * @throws RangeError if there is no such zone.
+ */
 function formatOfZone(timeZone: string): { format(ms: number): string } {
   const format =
     ZONE_FORMATS.get(timeZone) ??
     // biome-ignore lint/style/noRestrictedGlobals: neither locale nor zone is the host's
-    new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' })
+    new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset', weekday: 'narrow' })
   ZONE_FORMATS.set(timeZone, format)
   return format
 }
