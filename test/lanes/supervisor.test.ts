@@ -109,6 +109,9 @@ onLinux('supervisor: members', () => {
     for (const cores of [1, 2, 1]) {
       await machine.restart({ cores })
       await cluster.untilAlive()
+      await until('the map has the new number of cores', () =>
+        machine.log.some(({ lane, event }) => lane === 0 && /has the new settings/.test(event)),
+      )
       await change('--add', machine.address)
       await cluster.untilShared()
       const lanes = () => existsSync(join(machine.directory, 'lanes'))
