@@ -17,6 +17,7 @@ const GLOBALS = -10_002
  */
 const SECOND_UPVALUE = GLOBALS - 2
 const COUNT_HOOK = 8
+const GC_COUNT_KIB = 3
 const ALL_RESULTS = -1
 /** The first byte of Lua bytecode. */
 const BYTECODE_SIGNATURE = 27
@@ -77,6 +78,7 @@ export class LuaMachine {
   /** The C function pointer to `serve`, through which Lua calls every host function. */
   private readonly serveAt: number
   private readonly scratch: number
+  private readonly initialBytes: number
   /** An error that a host function threw and that scripts must not see. It ends the script. */
   private fault: unknown
 
@@ -86,6 +88,7 @@ export class LuaMachine {
     private readonly monotonicMs: () => number,
   ) {
     this.exports = instantiate(module, limits.memoryBytesMax)
+    this.initialBytes = this.exports.memory.buffer.byteLength
     this.api = apiOf(this.exports)
     this.heap = new LuaHeap(this.exports.memory)
     this.scratch = this.api.malloc(SCRATCH_BYTES)
@@ -99,8 +102,11 @@ export class LuaMachine {
     this.api.lua_sethook(this.state, hookAt, COUNT_HOOK, HOOK_EVERY)
   }
 
+  /** The interpreter starts with 16 MiB of addresses, which take memory only once Lua uses them. */
   get memoryBytes(): number {
-    return this.exports.memory.buffer.byteLength
+    const { byteLength } = this.exports.memory.buffer
+    if (byteLength > this.initialBytes) return byteLength
+    return this.api.lua_gc(this.state, GC_COUNT_KIB, 0) * 1024
   }
 
   /** Resets the counters of time and instructions. */

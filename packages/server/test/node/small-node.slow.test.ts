@@ -63,6 +63,9 @@ test('small node: the metrics show what each budget holds, until it is given bac
     expect(usedBy('redisState')).toBe(0)
     expect(usedBy('store')).toBeGreaterThan(MIB)
     expect(usedBy('scripts')).toBeGreaterThan(0)
+    expect(usedBy('scripts')).toBeLessThan(MIB)
+    await cluster.run(redis.ask('EVAL', "return #string.rep('x', 2e6)", 0))
+    expect(usedBy('scripts')).toBeGreaterThan(MIB)
   })
 })
 
