@@ -58,6 +58,7 @@ export interface Reply {
 /** A connection on which answers are seen as they are, without a client's own ideas. */
 export class RawRedis {
   private readonly parser = new ReplyParser()
+  private reading: Promise<unknown> = Promise.resolve()
 
   private constructor(private readonly socket: Socket) {}
 
@@ -71,8 +72,15 @@ export class RawRedis {
     return (await this.reply(...args)).answer
   }
 
-  async reply(...args: readonly (string | number | Buffer)[]): Promise<Reply> {
+  reply(...args: readonly (string | number | Buffer)[]): Promise<Reply> {
     this.socket.write(encodeRequest(args))
+    // Two readers at a time would each feed the parser the same chunk.
+    const reply = this.reading.then(() => this.read())
+    this.reading = reply.catch(() => {})
+    return reply
+  }
+
+  private async read(): Promise<Reply> {
     for (;;) {
       const found = this.parser.next()
       if (found !== undefined) return found
