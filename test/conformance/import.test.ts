@@ -134,6 +134,8 @@ describe('import: from a running Redis', () => {
   /** Adds enough keys for the import to tell an emptied Redis from deletions. */
   const addKeys = () => redis.ask('EVAL', "for i = 1, 100 do redis.call('set', i, i) end", 0)
 
+  const flushOther = "redis.call('del', 1) redis.call('select', 1) redis.call('flushdb')"
+
   /** Empties Redis just before the import sends it the first command that `isDue` selects. */
   function flushBefore(isDue: (words: readonly unknown[]) => boolean): void {
     const { prototype } = loadRedis().RedisSource
@@ -204,22 +206,41 @@ describe('import: from a running Redis', () => {
       await start()
       await addKeys()
       await redis.ask('ACL', 'SETUSER', 'default', '-exists')
-      const flushOther = "redis.call('del', 1) redis.call('select', 1) redis.call('flushdb')"
       const { prototype } = loadRedis().RedisSource
       let passes = 0
       await importAndEnd(() => {
         const spy = jest.spyOn(prototype, 'size').mockImplementation(async () => {
-          if ((await ours.ask('EXISTS', '1')) === 1 && ++passes < 5) {
-            await redis.ask('EVAL', flushOther, 0)
-          }
+          if (++passes < 5) await redis.ask('EVAL', flushOther, 0)
           return 100
         })
         cleanup.add(() => spy.mockRestore())
         return redis.ask('EVAL', flushOther, 0)
       })
-      expect([passes, await ours.ask('EXISTS', '1')]).toEqual([1, 0])
+      expect(await ours.ask('EXISTS', '1')).toBe(0)
+      // The interruption may cancel a pass that has just begun.
+      expect(passes).toBeLessThanOrEqual(2)
     },
   )
+
+  testWith('redis-server')('a deleted key returns, and Redis is emptied: it stays', async () => {
+    await start()
+    await addKeys()
+    const { prototype } = loadRedis().RedisSource
+    const { has } = prototype
+    let searches = 0
+    const spy = jest.spyOn(prototype, 'has')
+    cleanup.add(() => spy.mockRestore())
+    spy.mockImplementation(async function (this: typeof prototype, key) {
+      if (`${key}` === '1' && ++searches === 2) {
+        await redis.ask('SET', '1', 'again')
+        await until('the key is copied', async () => (await ours.ask('GET', '1')) === 'again')
+        await redis.ask('FLUSHALL')
+      }
+      return has.call(this, key)
+    })
+    await importAndEnd(() => redis.ask('EVAL', flushOther, 0))
+    expect([await redis.ask('DBSIZE'), await ours.ask('GET', '1')]).toEqual([0, 'again'])
+  })
 
   testWith('redis-server')('Redis is emptied between two pages: the list stays whole', async () => {
     await start()

@@ -2,14 +2,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { digestOfKey, StagedWrite } from '@cassiopeia/backup'
 import { StoredValue } from '@cassiopeia/client'
 import { type RetryClock, RetryPolicy } from '@cassiopeia/env'
-import {
-  CassioError,
-  FeatureLevel,
-  featureLevelOf,
-  isTransient,
-  KeyMap,
-} from '@cassiopeia/protocol'
+import { CassioError, FeatureLevel, featureLevelOf, isTransient } from '@cassiopeia/protocol'
 import type { CopyTarget, TransferRequest } from '../common/client'
+import { KeySet } from '../common/key-set'
 import type { Progress } from '../common/progress'
 import { prefixed } from '../import/run-import'
 import { ChangeFeed } from './changes'
@@ -108,8 +103,10 @@ export class RedisCopy {
   private readonly retryPolicy: RetryPolicy
   private readonly work = new KeyQueue((...job) => this.attempt(...job))
   private readonly streams = new CopiedStreams()
-  /** The keys that this pass has found to be deleted in Redis, by their Latin-1 form. */
-  private deleted = new KeyMap<Buffer>()
+  /** While a pass follows deletions: the keys that it has found to be deleted in Redis. */
+  private deleted: KeySet | undefined
+  /** While a pass follows deletions: the keys that have been copied since its search began. */
+  private copiedAgain: KeySet | undefined
   private feed: ChangeFeed | undefined
   private reportsChanges = true
   /** Whether keys may differ from Redis without a reported change, so that a pass is due. */
@@ -178,12 +175,14 @@ export class RedisCopy {
       if (!isWhole || !this.reportsChanges) this.needsPass = true
       if (!isWhole) return false
       this.totals.upToMs = fromMs
+      // Redis does not say which database was emptied, so another one may cause endless passes.
+      const isRepeatedAgain = this.totals.complete && this.needsPass
       if (!this.totals.complete) {
         this.totals.complete = true
         this.totals.copyMs = clock.nowMs() - fromMs
         onCopied(this.reportsChanges)
       }
-      if (this.reportsChanges) return false
+      if (this.reportsChanges && !isRepeatedAgain) return false
       if (once) return true
       const passMs = clock.nowMs() - fromMs
       onFollowed({ behindMs: passMs, changes: this.totals.changes, hasStreams: false })
@@ -252,6 +251,8 @@ export class RedisCopy {
     }
     await this.work.done()
     const isWhole = !this.mayHaveCopies || (await this.followDeletions())
+    this.deleted = undefined
+    this.copiedAgain = undefined
     this.mayHaveCopies = true
     return isWhole && !this.isCancelled()
   }
@@ -290,10 +291,15 @@ export class RedisCopy {
     const { source, target, isCancelled } = this
     const retry = <Result>(call: () => Promise<Result>) => this.retry(call)
     const search = { source, target, copied, prefix, isCancelled, retry }
-    const deleted = new KeyMap<Buffer>()
-    let missing = await findDeleted(search, (key) => deleted.set(key.toString('latin1'), key))
+    // An emptied Redis lacks all keys, so the first search keeps only their fingerprints.
+    const deleted = new KeySet()
+    const keys: Buffer[] = []
+    this.copiedAgain = new KeySet()
+    let missing = await findDeleted(search, (key) => deleted.add(key))
     // Redis may have been emptied late in that search. A second one then misses all keys.
-    if (missing.gone > 0 && !hasLostItsData(missing)) missing = await findDeleted(search, () => {})
+    if (missing.gone > 0 && !hasLostItsData(missing)) {
+      missing = await findDeleted(search, (key) => deleted.has(key) && keys.push(key))
+    }
     if (isCancelled()) return false
     if (hasLostItsData(missing)) {
       const [gone, all] = [missing.gone, missing.copied].map((keys) => keys.toLocaleString('en'))
@@ -307,9 +313,8 @@ export class RedisCopy {
       return false
     }
     this.deleted = deleted
-    for (const key of deleted.values()) this.work.add(key, true)
+    for (const key of keys) this.work.add(key, true)
     await this.work.done()
-    deleted.clear()
     return true
   }
 
@@ -337,6 +342,7 @@ export class RedisCopy {
     }
     if (this.isFinishing && (await this.keepsStream(key, name, read))) return
     const { found, onCopied } = this.streams.track(key, read)
+    this.copiedAgain?.add(key)
     await copied.add(key)
     if (!isChange && this.mayHaveCopies && (await this.isSame(name, found))) {
       onCopied()
@@ -370,7 +376,7 @@ export class RedisCopy {
    * restarted since the key was queued, and only `followDeletions` can tell that from a deletion.
    */
   private async leavesToPass(key: Buffer, isChange: boolean): Promise<boolean> {
-    if (this.deleted.has(key.toString('latin1'))) return false
+    if (this.deleted?.has(key) && !this.copiedAgain!.has(key)) return false
     if (!isChange && this.mayHaveCopies) return true
     await this.catchUp()
     return this.needsPass
