@@ -161,9 +161,8 @@ async function serve(
     )
     const reason = await Promise.race([stopping, removal.reason])
     const isOldCopy = reason?.code === 'CASSIO_CORRUPT'
-    // A lane's supervisor decides by its last stored map whether its data may be deleted.
-    const mayReturn = isOldCopy || options.rejoin === true || options.lane !== undefined
-    if (reason === undefined || mayReturn) await close(node)
+    // A removed node must store its last map, which decides whether its data may be deleted.
+    await close(node)
     if (reason === undefined) return ExitCode.ok
     if (isOldCopy && !node.willRepair) die('the node cannot go on')(reason)
     // A lane rejoins in a new process, so that its supervisor sees that it has left.

@@ -85,11 +85,12 @@ export class Lifecycle {
     try {
       await membership.start(stored)
     } catch (error) {
-      void membership.close()
+      const mapKept = membership.close()
       this.services.redis.remoteSubscribers.close()
       await acceptor.close()
       gate.open()
       transport.repeatedLines.close()
+      if (mapKept !== undefined) await mapKept
       throw error
     }
     gossipService.start()

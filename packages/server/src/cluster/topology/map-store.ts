@@ -119,7 +119,8 @@ export class MapStore {
         return
       }
       if (this.next === map) this.next = undefined
-      if (!this.closed) this.use(map)
+      if (this.closed) this.map = map
+      else this.use(map)
     }
     // Nothing is awaited between the last check of `next` and this line, so no map is missed.
     this.writing = undefined
