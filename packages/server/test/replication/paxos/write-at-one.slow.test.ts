@@ -461,6 +461,30 @@ test('write at ONE: only a write at QUORUM of its key reads, and saves nothing',
   })
 })
 
+test('writes at ONE: many are replaced, and the replicas answer slowly: none is saved', async () => {
+  await withCluster({ nodes: 3, seed: 7, node: { partitionBits: 10 } }, async (cluster) => {
+    const client = await connectClient(cluster)
+    const keys = Array.from({ length: 150 }, (_, i) => `k${i}`)
+    const setAll = (consistency: 'ONE' | 'ALL') =>
+      cluster.run(Promise.all(keys.map((key) => client.set(key, consistency, { consistency }))))
+    await setAll('ONE')
+    await cluster.advance(100)
+    const { replaced } = partsOf(cluster, 2).local
+    const { serial } = replaced.parts
+    const lookUpCell = serial.lookUpCell.bind(serial)
+    // A busy replica answers the keys of a batch one after another.
+    let turn: Promise<unknown> = Promise.resolve()
+    const looks = jest.spyOn(serial, 'lookUpCell').mockImplementation((...call) => {
+      turn = turn.then(() => cluster.simulation.sleep(0.5))
+      return turn.then(() => lookUpCell(...call))
+    })
+    const keep = jest.spyOn(replaced, 'keep')
+    await setAll('ALL')
+    expect([looks.mock.calls.length, keep.mock.calls.length]).toEqual([keys.length, 0])
+    await cluster.run(client.disconnect())
+  })
+})
+
 test('write at QUORUM: it has failed, and a round has missed it: it never appears', async () => {
   await withCluster({ nodes: 3, seed: 7, node: { partitionBits: 10 } }, async (cluster) => {
     const client = await connectClient(cluster)

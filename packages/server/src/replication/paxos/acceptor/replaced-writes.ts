@@ -53,6 +53,12 @@ const SLOTS = 65_536
 const AHEAD_MS = 3_600_000
 /** How long a batch waits for the other replicas: about as long as saving the record takes. */
 const LOOK_MS = 10
+/**
+ * A batch waits this much longer for each key, up to `LOOK_MS_MAX`. The replicas answer key by key,
+ * and a write that is kept only because they were late costs several times as much.
+ */
+const LOOK_MS_PER_KEY = 1
+const LOOK_MS_MAX = 250
 /** The pause between attempts to settle, and the time limit of each. */
 const SETTLE_MS = 1_000
 const SETTLING_MAX = 64
@@ -268,7 +274,8 @@ export class ReplacedWrites implements WeakKeeper {
     )
     const byKey = new KeyMap<PlacedCell[]>(suspects.map(({ cell }) => [nameOf(cell, 0), []]))
     for (const each of batch) byKey.get(nameOf(each.cell, 0))?.push(each)
-    const found = await Promise.all([...byKey.values()].map((cells) => this.screenKey(cells)))
+    const lookMs = Math.min(LOOK_MS_MAX, LOOK_MS + (byKey.size - 1) * LOOK_MS_PER_KEY)
+    const found = await Promise.all([...byKey.values()].map((all) => this.screenKey(all, lookMs)))
     const { record } = this.parts
     const isCovered = ({ cell }: PlacedCell) =>
       !isWeakCell(cell, 0) ||
@@ -284,7 +291,7 @@ export class ReplacedWrites implements WeakKeeper {
   }
 
   /** @returns whether these new cells of one key replace a weak write, which is now kept. */
-  private async screenKey(cells: readonly PlacedCell[]): Promise<boolean> {
+  private async screenKey(cells: readonly PlacedCell[], lookMs: number): Promise<boolean> {
     const { store, serial, time, timers } = this.parts
     const { partition, hash } = cells[0]!
     const key = Buffer.from(cellKey(cells[0]!.cell, 0))
@@ -304,8 +311,8 @@ export class ReplacedWrites implements WeakKeeper {
       return false
     }
     if (!this.closed) {
-      const look = serial.lookUpCell(key, time.refresh() + LOOK_MS).catch(() => undefined)
-      const agreed = await within(timers, LOOK_MS, look)
+      const look = serial.lookUpCell(key, time.refresh() + lookMs).catch(() => undefined)
+      const agreed = await within(timers, lookMs, look)
       if (agreed?.cell !== undefined && versionOf(agreed.cell, 0) >= version) return false
     }
     this.keepIfStored({ cell: weak, partition }).catch(() => {})
