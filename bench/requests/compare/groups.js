@@ -99,12 +99,16 @@ const GROUPS = [
       await session.openLoop(HALF_OF_PEAK, { reads: 0.5, rate: rate / 2 })
       await session.disconnect()
       if (!session.hasLevels) return
-      for (const consistency of ['ONE', 'ALL']) {
+      for (const consistency of ['ALL', 'ONE']) {
         await session.connect({ consistency })
         await session.closedLoop(`set, ${consistency}`, { reads: 0 })
         await session.closedLoop(`get, ${consistency}`, { reads: 1 })
         await session.disconnect()
       }
+      // Replacing a recent write at ONE has a cost of its own: see `replaced-writes.ts`.
+      await session.connect()
+      await session.closedLoop('set, QUORUM after ONE', { reads: 0 })
+      await session.disconnect()
     },
   },
   {
