@@ -629,6 +629,7 @@ export { AcceptorHandshake, DiallerHandshake } from './wire/handshake'
 export { LatencyEstimate } from './wire/latency-estimate'
 export {
   type Challenge,
+  Chosen,
   Found,
   FRAME_OVERHEAD_BYTES,
   HANDSHAKE_FRAME_BYTES,

@@ -74,6 +74,22 @@ export const SERIAL_BUGS: readonly PlantedBug[] = [
   },
   {
     rig: 'tests',
+    name: 'a write at ONE is reported as chosen without a majority',
+    suites: ['packages/server/test/replication/paxos/write-at-one'],
+    tests: 'after its coordinator has ended it',
+    plant: () =>
+      replace(
+        WriteCoordinator,
+        'reportChosen',
+        (reportChosen) =>
+          function (this: WriteCoordinator, write) {
+            write.core.accepted = 2 ** write.members.length - 1
+            reportChosen.call(this, write)
+          },
+      ),
+  },
+  {
+    rig: 'tests',
     name: 'a read at ALL that becomes a round asks only a majority',
     suites: ['packages/server/test/replication/paxos/write-at-one'],
     tests: 'a read at ALL comes first',

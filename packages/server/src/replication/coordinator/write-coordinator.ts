@@ -41,8 +41,14 @@ import { avoidsHome, includesMajority, isLinearizable } from '../../cluster/topo
 import { writeHeir } from '../replica/heirs'
 import { UNDISPUTED, writeRefusal, writtenOutcome } from '../replica/outcomes'
 import { isLater } from '../replica/promises'
-import { sendWriteOperation } from '../replica/replica-channel'
-import { isWeakStamp, markStrength, weakWriteAbove } from '../replica/weak-writes'
+import { sendChosen, sendWriteOperation } from '../replica/replica-channel'
+import {
+  isColocatedCell,
+  isWeakCell,
+  isWeakStamp,
+  markStrength,
+  weakWriteAbove,
+} from '../replica/weak-writes'
 import { BusyReplicas } from './busy-replicas'
 import { ConflictedKeys } from './conflicted-keys'
 import { type Coordination, failureCode, replicaCause, shortfall } from './coordination'
@@ -636,7 +642,23 @@ export class WriteCoordinator implements WriteSink {
     invariant(this.lingering >= 0 && this.lingeringBytes >= 0, 'a write is settled once')
     invariant(write.acknowledged, 'only acknowledged writes linger')
     this.shared.keepHints(write, write.cell, write.cellAt)
+    if (isWeakCell(write.cell, write.cellAt)) this.reportChosen(write)
     this.shared.end(write)
+  }
+
+  /** Spares the replicas a lookup when another cell replaces the write: see `ReplacedWrites`. */
+  private reportChosen(write: WriteOperation): void {
+    const { view, row, core, members, hash, cell, stampAt } = write
+    if (!view.marksWeakWrites || isColocatedCell(cell, write.cellAt)) return
+    const majority = quorumOf(row, ConsistencyLevel.QUORUM).joint
+    if (!majority.isMet(core.accepted)) return
+    for (let replica = 0; replica < members.length; replica += 1) {
+      if (!isIn(majority.replicas, replica)) continue
+      const member = members[replica]!
+      const peer = view.peers[member]
+      if (member === view.ownIndex) this.shared.local.replaced?.onChosen(hash, cell, stampAt)
+      else if (peer !== undefined) sendChosen(peer, hash, cell, stampAt)
+    }
   }
 
   /** @param name Identifies the write, if an earlier attempt was sent under an unknown stamp. */

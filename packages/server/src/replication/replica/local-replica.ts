@@ -71,6 +71,8 @@ export interface HintGuard extends CellGuard {
 export interface WeakKeeper {
   /** Called right before a cell is passed to the store. */
   onCell(cell: Buffer, at: Offset, partition: Partition, hash: KeyHash): void
+  /** A majority has accepted the key's write with the stamp at `stamps[at]`. */
+  onChosen(hash: KeyHash, stamps: Buffer, at: Offset): void
   isFullFor(cell: Buffer, at: Offset, partition: Partition, hash: KeyHash): boolean
   /** Whether a round is applying a kept write, which the key's cell does not show. */
   isApplying(key: Buffer): boolean

@@ -4,6 +4,7 @@ import {
   type CassioError,
   CELL_HEADER_BYTES,
   CELL_STAMP_AT,
+  Chosen,
   cellFault,
   cellKeyLength,
   cellSize,
@@ -105,6 +106,12 @@ export class ReplicaService implements WriteSink, ReadSink {
         this.answerKeptOutHint(token, buffer, cellAt, partition, hash)
       } else if (outcome !== undefined) this.answerUnwritten(token, partition, outcome)
     }
+  }
+
+  onChosen(buffer: Buffer, from: number, to: number): void {
+    if (to - from < Chosen.bytes) return
+    const hash = buffer.readDoubleBE(from + Chosen.hash)
+    this.local.replaced?.onChosen(hash, buffer, from + Chosen.stamp)
   }
 
   onReadRequest(link: Link, buffer: Buffer, from: number, to: number): void {

@@ -1,8 +1,11 @@
 import {
+  CELL_HEADER_BYTES,
   CELL_STAMP_AT,
+  cellKeyLength,
   cellKind,
   cellSize,
   HEADER_KIND,
+  isColocatedKey,
   isSerial,
   NO_STAMP,
   type Offset,
@@ -50,6 +53,12 @@ export function strongTag(tag: Buffer): Buffer {
 
 export function isWeakCell(cell: Buffer, at: Offset): boolean {
   return (cell[at + LAST_AT]! & 1) === 0 && !isSerial(cell, at)
+}
+
+/** The last bit of the stamps of rows and elements has no meaning. */
+export function isColocatedCell(cell: Buffer, at: Offset): boolean {
+  const keyAt = at + CELL_HEADER_BYTES
+  return isColocatedKey(cell, keyAt, keyAt + cellKeyLength(cell, at))
 }
 
 /** @param stamp The stamp of a plain write. */

@@ -287,6 +287,7 @@ describe('write at ONE: a failed write has replaced its only copy, and there are
 
   test.each<[string, Step]>([
     ['in the same batch', inOneBatch],
+    ['after its coordinator has ended it', inTurn(setAtOne, pause, fail)],
     ['before it was stored', overtakenTwice],
     ['between two crashes', inTurn(setAtOne, crash, fail, crash)],
     ...deepOnly<[string, Step]>([
@@ -444,10 +445,16 @@ test.each<[string, unknown, object]>([
   },
 )
 
-test('write at ONE: only a write at QUORUM of its key reads, and saves nothing', async () => {
+/** Makes node 2 miss the reports that a majority has accepted a write. */
+function loseReports(cluster: SimulatedCluster): void {
+  partsOf(cluster, 2).local.replaced.onChosen = () => {}
+}
+
+test('write at ONE, unreported: only a write at QUORUM of its key reads, and saves nothing', async () => {
   await withCluster({ nodes: 3, seed: 7, node: { partitionBits: 10 } }, async (cluster) => {
     const client = await connectClient(cluster)
     const { store, local } = partsOf(cluster, 2)
+    loseReports(cluster)
     const screenKey = jest.spyOn(local.replaced, 'screenKey')
     const { reads } = store.stats()
     for (const value of 'ab') {
@@ -461,28 +468,64 @@ test('write at ONE: only a write at QUORUM of its key reads, and saves nothing',
   })
 })
 
-test('writes at ONE: many are replaced, and the replicas answer slowly: none is saved', async () => {
-  await withCluster({ nodes: 3, seed: 7, node: { partitionBits: 10 } }, async (cluster) => {
-    const client = await connectClient(cluster)
-    const keys = Array.from({ length: 150 }, (_, i) => `k${i}`)
-    const setAll = (consistency: 'ONE' | 'ALL') =>
-      cluster.run(Promise.all(keys.map((key) => client.set(key, consistency, { consistency }))))
-    await setAll('ONE')
-    await cluster.advance(100)
-    const { replaced } = partsOf(cluster, 2).local
-    const { serial } = replaced.parts
-    const lookUpCell = serial.lookUpCell.bind(serial)
-    // A busy replica answers the keys of a batch one after another.
-    let turn: Promise<unknown> = Promise.resolve()
-    const looks = jest.spyOn(serial, 'lookUpCell').mockImplementation((...call) => {
-      turn = turn.then(() => cluster.simulation.sleep(0.5))
-      return turn.then(() => lookUpCell(...call))
+describe('writes at ONE: many are replaced', () => {
+  const keys = Array.from({ length: 150 }, (_, i) => `k${i}`)
+  type SetAll = (consistency: 'ONE' | 'ALL', some?: string[]) => Promise<unknown>
+  const withWrites = (body: (cluster: SimulatedCluster, setAll: SetAll) => Promise<void>) =>
+    withCluster({ nodes: 3, seed: 7, node: { partitionBits: 10 } }, async (cluster) => {
+      const client = await connectClient(cluster)
+      await body(cluster, async (consistency, some = keys) => {
+        const sets = some.map((key) => client.set(key, consistency, { consistency }))
+        await cluster.run(Promise.all(sets))
+      })
+      await cluster.run(client.disconnect())
     })
-    const keep = jest.spyOn(replaced, 'keep')
-    await setAll('ALL')
-    expect([looks.mock.calls.length, keep.mock.calls.length]).toEqual([keys.length, 0])
-    await cluster.run(client.disconnect())
-  })
+
+  test('a majority has accepted them: no replica reads', () =>
+    withWrites(async (cluster, setAll) => {
+      await setAll('ONE')
+      await cluster.advance(3_000)
+      const reads = () => [0, 1, 2].map((node) => partsOf(cluster, node).store.stats().reads)
+      const before = reads()
+      await setAll('ALL')
+      expect(reads()).toEqual(before)
+    }))
+
+  test('the replicas answer slowly: none is saved', () =>
+    withWrites(async (cluster, setAll) => {
+      loseReports(cluster)
+      await setAll('ONE')
+      await cluster.advance(100)
+      const { replaced } = partsOf(cluster, 2).local
+      const { serial } = replaced.parts
+      const lookUpCell = serial.lookUpCell.bind(serial)
+      // A busy replica answers the keys of a batch one after another.
+      let turn: Promise<unknown> = Promise.resolve()
+      const looks = jest.spyOn(serial, 'lookUpCell').mockImplementation((...call) => {
+        turn = turn.then(() => cluster.simulation.sleep(0.5))
+        return turn.then(() => lookUpCell(...call))
+      })
+      const keep = jest.spyOn(replaced, 'keep')
+      await setAll('ALL')
+      expect([looks.mock.calls.length, keep.mock.calls.length]).toEqual([keys.length, 0])
+    }))
+
+  test('the replicas are silent: only the first batch waits long for them', () =>
+    withWrites(async (cluster, setAll) => {
+      loseReports(cluster)
+      await setAll('ONE')
+      await cluster.advance(100)
+      const { replaced } = partsOf(cluster, 2).local
+      jest.spyOn(replaced.parts.serial, 'lookUpCell').mockReturnValue(new Promise(() => {}))
+      const screenKey = jest.spyOn(replaced, 'screenKey')
+      const longestWait = async (some: string[]) => {
+        screenKey.mockClear()
+        await setAll('ALL', some)
+        return Math.max(...screenKey.mock.calls.map(([, lookMs]) => lookMs as number))
+      }
+      expect(await longestWait(keys.slice(0, 75))).toBeGreaterThan(10)
+      expect(await longestWait(keys.slice(75))).toBe(10)
+    }))
 })
 
 test('write at QUORUM: it has failed, and a round has missed it: it never appears', async () => {

@@ -1,11 +1,8 @@
 import { type Timer, type Timers, within } from '@cassiopeia/env'
 import { partitionOfKey } from '@cassiopeia/placement'
 import {
-  CELL_HEADER_BYTES,
   CELL_STAMP_AT,
   cellKey,
-  cellKeyLength,
-  isColocatedKey,
   isSerial,
   type KeyHash,
   KeyMap,
@@ -25,15 +22,17 @@ import type { LocalReplica, PlacedCell, WeakKeeper } from '../../replica/local-r
 import { UNSETTLED } from '../../replica/outcomes'
 import { covers, readCell } from '../../replica/read-cell'
 import type { ReplacedRecord } from '../../replica/replaced-record'
-import { isWeakCell, weakWriteAbove } from '../../replica/weak-writes'
+import { isColocatedCell, isWeakCell, weakWriteAbove } from '../../replica/weak-writes'
+import { WeakTimes } from './weak-times'
 
 /**
  * Rule 5 of `weak-writes.ts`. A cell that is not weak may replace the only copy of a weak write,
  * and then never be chosen. So the replica keeps the write until it is *safe*: a majority has
  * agreed on its version, or on a later one.
  *
- * 1. `onCell` notes the times of weak writes by their keys' hashes. Other cells cost nothing unless
- *    such a time lies above their partition's proof.
+ * 1. `onCell` notes the times of weak writes by their keys' hashes, until a coordinator reports
+ *    that a majority has accepted them (`onChosen`). Such a write is as safe as one at QUORUM. Other
+ *    cells cost nothing unless a noted time lies above their partition's proof.
  * 2. Otherwise `screen` reads the key before the cell's batch enters the commit log. If a weak
  *    write is being replaced, it asks the other replicas, and usually finds the write safe.
  * 3. If not, the write is saved in the `ReplacedRecord` first, or else the batch is refused.
@@ -47,8 +46,6 @@ import { isWeakCell, weakWriteAbove } from '../../replica/weak-writes'
  * replica to accept just such a cell.
  */
 
-/** The size of the hash table of times. A power of two. */
-const SLOTS = 65_536
 /** How far `weakUntilMs` is set ahead, so that weak writes seldom wait for the record. */
 const AHEAD_MS = 3_600_000
 /** How long a batch waits for the other replicas: about as long as saving the record takes. */
@@ -101,11 +98,14 @@ export class ReplacedWrites implements WeakKeeper {
   /** Writes that were kept until recently. This replica's own cell may still be older. */
   private readonly safe = new KeyMap<SafeWrite>()
   private bytes = 0
-  /** The highest time of a cell with a weak write, indexed by the key's hash. */
-  private times: Float64Array | undefined
+  private times: WeakTimes | undefined
   private highestMs: number
   /** Up to this time, any key may have a weak write from before the node's start. */
   private readonly unknownMs: number
+  /** Lookups that a majority has answered. */
+  private answers = 0
+  /** A batch has waited in vain. Until the next answer, batches wait only for `LOOK_MS`. */
+  private isSilent = false
   private timer: Timer | undefined
   private closed = false
 
@@ -123,11 +123,15 @@ export class ReplacedWrites implements WeakKeeper {
 
   onCell(cell: Buffer, at: Offset, partition: Partition, hash: KeyHash): void {
     if (isWeakCell(cell, at)) {
-      if (isColocated(cell, at)) return
-      this.note(hash, stampMs(cell, at + CELL_STAMP_AT))
+      if (isColocatedCell(cell, at)) return
+      this.timesUpTo(stampMs(cell, at + CELL_STAMP_AT)).add(hash, cell, at + CELL_STAMP_AT)
       if (this.highestMs <= this.parts.record.savedUntilMs) return
     } else if (!this.mayReplace(cell, at, partition, hash)) return
     this.parts.store.screenBatch!(this.screen)
+  }
+
+  onChosen(hash: KeyHash, stamps: Buffer, at: Offset): void {
+    this.times?.onChosen(hash, stamps, at)
   }
 
   isFullFor(cell: Buffer, at: Offset, partition: Partition, hash: KeyHash): boolean {
@@ -239,18 +243,21 @@ export class ReplacedWrites implements WeakKeeper {
     await this.save().catch(() => {})
   }
 
-  private note(hash: KeyHash, ms: number): void {
-    this.times ??= new Float64Array(SLOTS)
-    if (ms > this.times[hash & (SLOTS - 1)]!) this.times[hash & (SLOTS - 1)] = ms
+  /** Returns the table, for noting this time in it. */
+  private timesUpTo(ms: number): WeakTimes {
     if (ms > this.highestMs) this.highestMs = ms
+    this.times ??= new WeakTimes()
+    return this.times
   }
 
   private mayReplace(cell: Buffer, at: Offset, partition: Partition, hash: KeyHash): boolean {
     if (this.highestMs === 0 || isWeakCell(cell, at)) return false
     const { cutoffs, weakGuard } = this.parts.local
-    const weakMs = Math.max(this.unknownMs, this.times?.[hash & (SLOTS - 1)] ?? 0)
+    const weakMs = Math.max(this.unknownMs, this.times?.newestMs(hash) ?? 0)
     return (
-      weakMs > cutoffs.provenOf(partition) && !isColocated(cell, at) && weakGuard!.covers(partition)
+      weakMs > cutoffs.provenOf(partition) &&
+      !isColocatedCell(cell, at) &&
+      weakGuard!.covers(partition)
     )
   }
 
@@ -274,12 +281,14 @@ export class ReplacedWrites implements WeakKeeper {
     )
     const byKey = new KeyMap<PlacedCell[]>(suspects.map(({ cell }) => [nameOf(cell, 0), []]))
     for (const each of batch) byKey.get(nameOf(each.cell, 0))?.push(each)
-    const lookMs = Math.min(LOOK_MS_MAX, LOOK_MS + (byKey.size - 1) * LOOK_MS_PER_KEY)
+    const extraMs = this.isSilent ? 0 : (byKey.size - 1) * LOOK_MS_PER_KEY
+    const [lookMs, answers] = [Math.min(LOOK_MS_MAX, LOOK_MS + extraMs), this.answers]
     const found = await Promise.all([...byKey.values()].map((all) => this.screenKey(all, lookMs)))
+    this.isSilent = this.answers === answers && (this.isSilent || found.includes(true))
     const { record } = this.parts
     const isCovered = ({ cell }: PlacedCell) =>
       !isWeakCell(cell, 0) ||
-      isColocated(cell, 0) ||
+      isColocatedCell(cell, 0) ||
       stampMs(cell, CELL_STAMP_AT) <= record.savedUntilMs
     if (!found.includes(true) && this.highestMs <= record.savedUntilMs) return
     const isSaved = await this.save().then(
@@ -307,12 +316,14 @@ export class ReplacedWrites implements WeakKeeper {
     if (weak === undefined) return false
     const version = versionOf(weak, 0)
     if (versionOf(newest!, 0) === version) {
-      this.note(hash, stampMs(newest!, CELL_STAMP_AT))
+      const ms = stampMs(newest!, CELL_STAMP_AT)
+      if (isSerial(newest!, 0)) this.timesUpTo(ms).raise(hash, ms)
       return false
     }
     if (!this.closed) {
       const look = serial.lookUpCell(key, time.refresh() + lookMs).catch(() => undefined)
       const agreed = await within(timers, lookMs, look)
+      if (agreed !== undefined) this.answers += 1
       if (agreed?.cell !== undefined && versionOf(agreed.cell, 0) >= version) return false
     }
     this.keepIfStored({ cell: weak, partition }).catch(() => {})
@@ -397,10 +408,4 @@ export class ReplacedWrites implements WeakKeeper {
 
 function nameOf(cell: Buffer, at: Offset): string {
   return cellKey(cell, at).toString('latin1')
-}
-
-/** The last bit of the stamps of rows and elements has no meaning. */
-function isColocated(cell: Buffer, at: Offset): boolean {
-  const keyAt = at + CELL_HEADER_BYTES
-  return isColocatedKey(cell, keyAt, keyAt + cellKeyLength(cell, at))
 }
