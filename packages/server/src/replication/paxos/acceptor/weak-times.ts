@@ -20,7 +20,7 @@ const WAYS = 8
  * A key's newest weak write first gets an entry of its own, which goes when a coordinator reports
  * that a majority has accepted that write or a later one. If a bucket is full, the time of its
  * oldest entry moves to a slot that many keys share, and that never falls. So the answer may be too
- * high, but never too low. As in `RecentCells`, keys are told apart by their 52-bit hashes.
+ * high. It is too low only if two keys with weak writes have the same 52-bit hash.
  */
 export class WeakTimes {
   private readonly slots = new Float64Array(SLOTS)
