@@ -5,9 +5,9 @@ import { WeakTimes } from '../../../src/replication/paxos/acceptor/weak-times'
 
 testSeeds('weak times: any order of writes and reports: no time is too low', 50, async (seed) => {
   const random = new KeyedRandom(seed, 'weak-times')
-  // With up to 8 keys, the only bucket never overflows.
-  const hashes = Array.from({ length: 1 + random.below(24) }, (_, i) => i + (i % 2) * 2 ** 51)
-  const times = new WeakTimes(1)
+  // With up to 16 keys, neither bucket overflows.
+  const hashes = Array.from({ length: 1 + random.below(48) }, (_, i) => i + (i % 2) * 2 ** 51)
+  const times = new WeakTimes(2)
   const unreported = new Map<number, number[]>(hashes.map((hash) => [hash, []]))
   for (let step = 0; step < 300; step += 1) {
     const [hash, ms] = [hashes[random.below(hashes.length)]!, 1 + step + random.below(50)]
@@ -20,6 +20,6 @@ testSeeds('weak times: any order of writes and reports: no time is too low', 50,
       (each) => times.newestMs(each) - Math.max(0, ...unreported.get(each)!),
     )
     expect(Math.min(...excess)).toBeGreaterThanOrEqual(0)
-    if (hashes.length <= 8) expect(Math.max(...excess)).toBe(0)
+    if (hashes.length <= 16) expect(Math.max(...excess)).toBe(0)
   }
 })

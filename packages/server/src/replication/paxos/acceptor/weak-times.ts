@@ -11,7 +11,7 @@ import {
 const SLOTS = 65_536
 /** With `WAYS`, several times the writes that busy coordinators have in flight. A power of two. */
 const BUCKETS = 4_096
-/** The hashes of a bucket fill one cache line. */
+/** The most entries of a bucket. */
 const WAYS = 8
 
 /**
@@ -24,29 +24,31 @@ const WAYS = 8
  */
 export class WeakTimes {
   private readonly slots = new Float64Array(SLOTS)
-  /** The hash of each entry's key, plus 1. A free entry has 0. */
-  private readonly owners: Float64Array
+  private readonly sizes: Uint8Array
+  /**
+   * A bucket's entries are `buckets` apart. Most buckets have at most one, so the entries in use
+   * lie together, and stay in the processor's cache.
+   */
+  private readonly hashes: Float64Array
   private readonly stamps: Buffer
 
   constructor(private readonly buckets: number = BUCKETS) {
-    this.owners = new Float64Array(buckets * WAYS)
+    this.sizes = new Uint8Array(buckets)
+    this.hashes = new Float64Array(buckets * WAYS)
     this.stamps = Buffer.alloc(buckets * WAYS * STAMP_BYTES)
   }
 
   /** Returns 0 if the key has no such write. */
   newestMs(hash: KeyHash): number {
-    const entry = this.find(hash, hash + 1)
+    const entry = this.find(hash)
     return Math.max(this.slots[hash & (SLOTS - 1)]!, entry < 0 ? 0 : this.msOf(entry))
   }
 
   /** Adds a weak write with the stamp at `source[at]`. */
   add(hash: KeyHash, source: Buffer, at: Offset): void {
-    let entry = this.find(hash, hash + 1)
-    if (entry >= 0 && compareStamps(source, at, this.stamps, entry * STAMP_BYTES) <= 0) return
-    if (entry < 0) entry = this.find(hash, 0)
-    if (entry < 0) entry = this.evict(hash)
-    this.owners[entry] = hash + 1
-    copyBytes(source, at, at + STAMP_BYTES, this.stamps, entry * STAMP_BYTES)
+    const entry = this.find(hash)
+    if (entry < 0) this.set(this.allocate(hash & (this.buckets - 1)), hash, source, at)
+    else if (this.compare(source, at, entry) > 0) this.set(entry, hash, source, at)
   }
 
   /** Raises the key's time for good. */
@@ -56,29 +58,45 @@ export class WeakTimes {
 
   /** A majority has accepted the key's write with the stamp at `source[at]`. */
   onChosen(hash: KeyHash, source: Buffer, at: Offset): void {
-    const entry = this.find(hash, hash + 1)
-    if (entry >= 0 && compareStamps(source, at, this.stamps, entry * STAMP_BYTES) >= 0) {
-      this.owners[entry] = 0
-    }
+    const entry = this.find(hash)
+    if (entry < 0 || this.compare(source, at, entry) < 0) return
+    const bucket = hash & (this.buckets - 1)
+    this.sizes[bucket]! -= 1
+    const last = bucket + this.sizes[bucket]! * this.buckets
+    if (last !== entry) this.set(entry, this.hashes[last]!, this.stamps, last * STAMP_BYTES)
   }
 
-  /** Returns the entry of `owner` in the key's bucket, or -1. */
-  private find(hash: KeyHash, owner: number): number {
-    const first = (hash & (this.buckets - 1)) * WAYS
-    for (let entry = first; entry < first + WAYS; entry += 1) {
-      if (this.owners[entry] === owner) return entry
+  /** Returns the key's entry, or -1. */
+  private find(hash: KeyHash): number {
+    const bucket = hash & (this.buckets - 1)
+    const end = this.sizes[bucket]! * this.buckets
+    for (let entry = bucket; entry < end; entry += this.buckets) {
+      if (this.hashes[entry] === hash) return entry
     }
     return -1
   }
 
-  private evict(hash: KeyHash): number {
-    const first = (hash & (this.buckets - 1)) * WAYS
-    let oldest = first
-    for (let entry = first + 1; entry < first + WAYS; entry += 1) {
+  private allocate(bucket: number): number {
+    const size = this.sizes[bucket]!
+    if (size < WAYS) {
+      this.sizes[bucket] = size + 1
+      return bucket + size * this.buckets
+    }
+    let oldest = bucket
+    for (let entry = bucket; entry < this.hashes.length; entry += this.buckets) {
       if (this.msOf(entry) < this.msOf(oldest)) oldest = entry
     }
-    this.raise(this.owners[oldest]! - 1, this.msOf(oldest))
+    this.raise(this.hashes[oldest]!, this.msOf(oldest))
     return oldest
+  }
+
+  private set(entry: number, hash: KeyHash, source: Buffer, at: Offset): void {
+    this.hashes[entry] = hash
+    copyBytes(source, at, at + STAMP_BYTES, this.stamps, entry * STAMP_BYTES)
+  }
+
+  private compare(source: Buffer, at: Offset, entry: number): number {
+    return compareStamps(source, at, this.stamps, entry * STAMP_BYTES)
   }
 
   private msOf(entry: number): number {
