@@ -1,11 +1,8 @@
 import {
-  Chosen,
   cellSize,
   copyBytes,
-  type KeyHash,
   MessageType,
   ReplicaRequest,
-  STAMP_BYTES,
   WriteMode,
   writeUint32,
 } from '@cassiopeia/protocol'
@@ -94,16 +91,6 @@ export function sendRead(peer: PeerLink, operation: ReadCall, mode: number): boo
 export function sendWriteOperation(peer: PeerLink, write: WriteCall): boolean {
   const { slot, sequence, row, lastMs, cell, cellAt } = write
   return sendCell(peer, WriteMode.write, slot, sequence, row.version, lastMs, cell, cellAt)
-}
-
-/** Tells a replica that a majority has accepted a weak write. Losing this costs only time. */
-export function sendChosen(peer: PeerLink, hash: KeyHash, stamps: Buffer, stampAt: number): void {
-  const { link } = peer
-  if (!peer.open || !link!.hasBudgetFor(Chosen.bytes)) return
-  const at = link!.beginLazily(MessageType.CHOSEN, Chosen.bytes)
-  const { buffer } = link!.writer
-  buffer.writeDoubleBE(hash, at + Chosen.hash)
-  copyBytes(stamps, stampAt, stampAt + STAMP_BYTES, buffer, at + Chosen.stamp)
 }
 
 /** The size of the partition number that precedes the cells in a MUTATE request. */

@@ -156,7 +156,9 @@ describe('watch', () => {
           Array.from({ length: 10 }, (_, i) => [`k${i}`, more + round * 10 + i]),
         ),
       )
-      expect(ready.short).toEqual(expected)
+      // Only the changes of one key are ordered. The sort is stable.
+      const byKey = (all: unknown[][]) => [...all].sort(([a], [b]) => `${a}`.localeCompare(`${b}`))
+      expect(byKey(ready.short)).toEqual(byKey(expected))
     })
   })
 
