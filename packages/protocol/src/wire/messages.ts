@@ -135,8 +135,11 @@ export const ReplicaRequest = Object.freeze({
   mode: 20,
   rest: 21,
 })
-/** CHOSEN: f64 the key's hash, then the stamp of a weak write that a majority has accepted. */
-export const Chosen = Object.freeze({ hash: 0, stamp: 8, bytes: 24 })
+/**
+ * CHOSEN: f64 the key's hash, the stamp of a weak write that a majority has accepted, then a u16
+ * for the seat of each replica to which the receiver passes the message on.
+ */
+export const Chosen = Object.freeze({ hash: 0, stamp: 8, seats: 24 })
 export const ReadMode = Object.freeze({ stamp: 0, value: 1 })
 /** Where the cell of a WRITE comes from. This decides whether it may be refused as too old. */
 export const WriteMode = Object.freeze({

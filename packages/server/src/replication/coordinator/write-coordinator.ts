@@ -38,10 +38,11 @@ import { usesShortcut } from '../../base/common/shortcuts'
 import { Outcome, Verb } from '../../base/telemetry/request-times'
 import { quorumOf } from '../../cluster/topology/cluster-view'
 import { avoidsHome, includesMajority, isLinearizable } from '../../cluster/topology/row-levels'
+import { reportChosen } from '../replica/chosen-reports'
 import { writeHeir } from '../replica/heirs'
 import { UNDISPUTED, writeRefusal, writtenOutcome } from '../replica/outcomes'
 import { isLater } from '../replica/promises'
-import { sendChosen, sendWriteOperation } from '../replica/replica-channel'
+import { sendWriteOperation } from '../replica/replica-channel'
 import {
   isColocatedCell,
   isWeakCell,
@@ -648,17 +649,17 @@ export class WriteCoordinator implements WriteSink {
 
   /** Spares the replicas a lookup when another cell replaces the write: see `ReplacedWrites`. */
   private reportChosen(write: WriteOperation): void {
-    const { view, row, core, members, hash, cell, stampAt } = write
+    const { view, row, core, members, remote, hash, cell, stampAt } = write
     if (!view.marksWeakWrites || isColocatedCell(cell, write.cellAt)) return
     const majority = quorumOf(row, ConsistencyLevel.QUORUM).joint
     if (!majority.isMet(core.accepted)) return
     for (let replica = 0; replica < members.length; replica += 1) {
-      if (!isIn(majority.replicas, replica)) continue
+      if (!isIn(majority.replicas & ~remote, replica)) continue
       const member = members[replica]!
-      const peer = view.peers[member]
       if (member === view.ownIndex) this.shared.local.replaced?.onChosen(hash, cell, stampAt)
-      else if (peer !== undefined) sendChosen(peer, hash, cell, stampAt)
+      else reportChosen(view, member, hash, cell, stampAt)
     }
+    if (remote !== 0) this.remote.reportChosen(write, majority.replicas)
   }
 
   /** @param name Identifies the write, if an earlier attempt was sent under an unknown stamp. */

@@ -4,7 +4,6 @@ import {
   type CassioError,
   CELL_HEADER_BYTES,
   CELL_STAMP_AT,
-  Chosen,
   cellFault,
   cellKeyLength,
   cellSize,
@@ -36,6 +35,7 @@ import type { Counters } from '../../base/common/counters'
 import type { Link } from '../../base/transport/link'
 import type { LoopTime } from '../../base/transport/loop-time'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
+import { onChosenReport } from './chosen-reports'
 import type { LocalReplica } from './local-replica'
 import { readRefusal, UNDISPUTED, UNSETTLED, writeRefusal, writtenOutcome } from './outcomes'
 import { readOrShed } from './read-or-shed'
@@ -109,9 +109,7 @@ export class ReplicaService implements WriteSink, ReadSink {
   }
 
   onChosen(buffer: Buffer, from: number, to: number): void {
-    if (to - from < Chosen.bytes) return
-    const hash = buffer.readDoubleBE(from + Chosen.hash)
-    this.local.replaced?.onChosen(hash, buffer, from + Chosen.stamp)
+    if (this.view !== undefined) onChosenReport(this.view, this.local, buffer, from, to)
   }
 
   onReadRequest(link: Link, buffer: Buffer, from: number, to: number): void {

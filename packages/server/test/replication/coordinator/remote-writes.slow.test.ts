@@ -3,6 +3,7 @@ import { CELL_STAMP_AT, ConsistencyLevel, ReplicaOutcome } from '@cassiopeia/pro
 import { deepTest } from '../../../../../test/tiers'
 import { type SimulatedCluster, startCluster } from '../../../src'
 import { chooseReceiver } from '../../../src/replication/replica/relay-channel'
+import { partsOf } from '../transactions/internals'
 import { ATTEMPT_MS, cellOf, copiesOf, Door, EAST, keysOf, startSites, WEST } from './two-sites'
 
 let cluster: SimulatedCluster
@@ -36,6 +37,17 @@ async function untilHintsAreDelivered(index: number): Promise<void> {
   }
 }
 
+test('remote writes: the home replaces them: its replicas read nothing', async () => {
+  cluster = await startSites()
+  const keys = keysOf(50)
+  await setAll(new Door(cluster, WEST), keys, 'west')
+  await cluster.advance(5_000)
+  const reads = () => cluster.nodesIn('east').map((it) => partsOf(cluster, it).store.stats().reads)
+  const before = reads()
+  await setAll(new Door(cluster, EAST), keys, 'east')
+  expect(reads()).toEqual(before)
+})
+
 test('remote writes: one at a time: each value crosses the link once, by any receiver', async () => {
   cluster = await startSites()
   const door = new Door(cluster, WEST)
@@ -48,7 +60,7 @@ test('remote writes: one at a time: each value crosses the link once, by any rec
     ratios.push((cluster.bytesBetween() - before) / (keys.length * (valueBytes + keys[0]!.length)))
   }
   // The figures in docs/internals/datacenters.md, with pings and heartbeats.
-  expect(ratios).toEqual([expect.closeTo(1.2, 1), expect.closeTo(2.7, 0)])
+  expect(ratios).toEqual([expect.closeTo(1.2, 1), expect.closeTo(3, 0)])
   expect(await copiesOf(cluster, keys[0]!)).toEqual(Array(6).fill('v'.repeat(100)))
   for (const index of cluster.nodesIn('east')) {
     expect(keys.filter((key) => receiverOf(WEST, key) === index).length).toBeGreaterThan(70)
