@@ -341,7 +341,12 @@ function isClaimOver({ claimants, parkedSinceMs }: Lane, nowMs: number): boolean
 }
 
 function admits({ running, holder, strays }: Lane, { hold, body }: Operation): boolean {
-  return running.size === 0 && holder === hold && (strays.length === 0 || useOf(body) === 'read')
+  if (holder !== hold || (strays.length > 0 && useOf(body) !== 'read')) return false
+  if (running.size === 0) return true
+  // A write with a `timestamp` does not wait for others that have one. It would only get older, and
+  // a Paxos round could supersede it meanwhile. If one running write has a `timestamp`, all have.
+  const [earlier] = running
+  return hasTimestamp(body) && hasTimestamp(earlier!.body)
 }
 
 function quietAtMs({ strays }: Lane): number {

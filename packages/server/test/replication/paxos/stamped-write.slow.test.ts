@@ -1,3 +1,4 @@
+import type { SimulatedCluster } from '../../../src'
 import { connectClient, withCluster } from '../../node/support'
 import { partsOf } from '../transactions/internals'
 
@@ -55,29 +56,53 @@ test.each([
   },
 )
 
-test('own timestamp: the promised round never comes: superseded, and no promise stays', async () => {
-  await withCluster({ nodes: 3, seed: 1, node: { partitionBits: 10 } }, async (cluster) => {
-    const client = await connectClient(cluster)
-    const { clock } = cluster.clientPorts()
-    const nodes = [0, 1, 2].map((index) => partsOf(cluster, index))
-    const round = ({ serial } = nodes[2]) =>
-      cluster.run(serial.run(KEY, () => ({ result: null }), NO_DEADLINE, { mayRepeat: true }))
+describe('own timestamp: the promised round never comes', () => {
+  /** Returns a timestamp between the key's cell and the ballot that its replicas have promised. */
+  async function promiseRound(cluster: SimulatedCluster): Promise<number> {
+    const round = (node: number) => {
+      const { serial } = partsOf(cluster, node)
+      return cluster.run(
+        serial.run(KEY, () => ({ result: null }), NO_DEADLINE, { mayRepeat: true }),
+      )
+    }
     await cluster.advance(2_000)
     // The key is busy on every node.
-    for (const node of nodes) for (let i = 0; i < 5; i += 1) await round(node)
+    for (const node of [0, 1, 2]) for (let i = 0; i < 5; i += 1) await round(node)
     // The last round uses a ballot from before this time, and promises one after it.
     await cluster.advance(50)
-    const timestamp = Math.floor(clock.wallMs())
+    const timestamp = Math.floor(cluster.clientPorts().clock.wallMs())
     await cluster.advance(50)
-    await round()
+    await round(2)
     // The spare replica gets that promise later, and would take the write.
     await cluster.advance(50)
-    const receipt = await cluster.run(client.set('k', 'late', { timestamp, timeoutMs: 2_000 }))
-    expect(receipt.superseded).toBe(true)
-    expect(await cluster.run(client.get('k'))).toBeUndefined()
-    await cluster.advance(100)
-    expect(nodes.map(({ local }) => local.promises.size)).toEqual([0, 0, 0])
-    await cluster.run(client.disconnect())
+    return timestamp
+  }
+
+  test('superseded, and no promise stays', async () => {
+    await withCluster({ nodes: 3, seed: 1, node: { partitionBits: 10 } }, async (cluster) => {
+      const client = await connectClient(cluster)
+      const timestamp = await promiseRound(cluster)
+      const receipt = await cluster.run(client.set('k', 'late', { timestamp, timeoutMs: 2_000 }))
+      expect(receipt.superseded).toBe(true)
+      expect(await cluster.run(client.get('k'))).toBeUndefined()
+      await cluster.advance(100)
+      const promises = [0, 1, 2].map((node) => partsOf(cluster, node).local.promises.size)
+      expect(promises).toEqual([0, 0, 0])
+      await cluster.run(client.disconnect())
+    })
+  })
+
+  test("the client's next write has a later timestamp: it takes effect", async () => {
+    await withCluster({ nodes: 3, seed: 1, node: { partitionBits: 10 } }, async (cluster) => {
+      const client = await connectClient(cluster)
+      const timestamp = await promiseRound(cluster)
+      const late = client.set('k', 'late', { timestamp })
+      const next = client.set('k', 'next', { timestamp: timestamp + 100 })
+      const receipts = await cluster.run(Promise.all([late, next]))
+      expect(receipts.map(({ superseded }) => superseded)).toEqual([true, false])
+      expect(await cluster.run(client.get('k'))).toBe('next')
+      await cluster.run(client.disconnect())
+    })
   })
 })
 
