@@ -352,13 +352,14 @@ describe('store: limits', () => {
       const client = await openClient(node.ports, { memtableBytes: 4_096, sync: 'none' })
       node.disk.faults.slowFactor = 200
       const write = (i: number) => makeCell({ key: `key-${i}`, ms: i, value: Buffer.alloc(1_000) })
-      for (let i = 0; i < 40; i += 1) await client.write(write(i))
+      // Each new log segment is slow too, so flushes may keep up with the first few memtables.
+      for (let i = 0; i < 200; i += 1) await client.write(write(i))
       expect(client.store.stats().throttledMs).toBeGreaterThan(50)
       // There are at most three memtables, each a little above its limit because of the last batch.
       expect(client.store.stats().memory.memtables).toBeLessThan(3 * 170_000)
       node.disk.faults.clear()
       await client.store.flush()
-      expect(await client.all()).toHaveLength(40)
+      expect(await client.all()).toHaveLength(200)
     })
   })
 })
