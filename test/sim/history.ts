@@ -105,6 +105,8 @@ export interface FinalVotes {
 export interface Peak {
   readonly node: number
   inFlight: number
+  /** Like `inFlight`, without the acknowledged writes that wait for a replica. */
+  unanswered?: number
   /** Acknowledged mutations that wait for a replica. They are not part of `inFlight`. */
   lingeringMutations: number
   memoryBytes: number

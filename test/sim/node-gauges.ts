@@ -7,6 +7,7 @@ import type { Peak } from './history'
 interface NodeInside {
   readonly coordinator: {
     readonly size: number
+    readonly writes: { readonly lingering: number }
     readonly mutations: { readonly lingering: number }
   }
   readonly parts: {
@@ -74,8 +75,9 @@ export class NodeGauges {
     const { memoryBytes, diskFull } = storeOf(running).stats()
     const peak = this.peakOf(node)
     peak.memoryBytes = Math.max(peak.memoryBytes, memoryBytes)
-    const { size, mutations } = (running as unknown as NodeInside).coordinator
+    const { size, writes, mutations } = (running as unknown as NodeInside).coordinator
     peak.inFlight = Math.max(peak.inFlight, size - mutations.lingering)
+    peak.unanswered = Math.max(peak.unanswered ?? 0, size - mutations.lingering - writes.lingering)
     peak.lingeringMutations = Math.max(peak.lingeringMutations, mutations.lingering)
     const { bytes } = partsOf(running).hints
     // What it finds is replayed however much it is: a power cut brings files back whose removal was not durable.

@@ -26,14 +26,17 @@ export function checkBounds({ plan, peaks, records }: History): Violation[] {
   const violations: Violation[] = []
   const sweepMax = plan.tables === undefined ? 0 : SWEEP_REQUESTS_MAX
   const requestsMax = ATTEMPTS * callsAtOnce(records) + REQUESTS_SLACK + sweepMax
-  for (const { node, inFlight, lingeringMutations, memoryBytes, hintBytes } of peaks) {
+  for (const { node, inFlight, unanswered, lingeringMutations, memoryBytes, hintBytes } of peaks) {
     const judge = (what: string, value: number, most: number) => {
       if (value <= most) return
       const message = `node-${node} held ${value} ${what}, more than ${most}`
       violations.push({ rule: 'bounds', message, witnesses: [] })
     }
     // The calls of programs are not in `records`, and their abandoned requests stay in flight.
-    if (plan.workloads?.style === undefined) judge('requests', inFlight, requestsMax)
+    // Nor are the calls of other workloads. Each worker has one unanswered call, but its acknowledged
+    // writes pile up while a replica is silent (seed 40162620577).
+    const held = plan.workloads === undefined ? inFlight : (unanswered ?? inFlight)
+    if (plan.workloads?.style === undefined) judge('requests', held, requestsMax)
     // Only collections make mutations, and `records` has no call on one. While a replica is silent,
     // each stays until its deadline, so only the node's own limit bounds them (seed 50809440617).
     judge('acknowledged mutations', lingeringMutations, LINGERING_MAX)
