@@ -71,7 +71,11 @@ export function drawPlan(seed: number, steps: number): Plan {
 export async function runDifferential(redis: RawRedis, plan: Plan): Promise<void> {
   const { seed, nodes, isTuned } = plan
   const node = { partitionBits: 10, memtableBytes: 128 * 1024, repairIntervalMs: 60_000 }
-  const tuning = isTuned ? 'drawn' : undefined
+  // A command waits for the mutations of a long list of changes, which are sent one by one. With
+  // one element in each, those of the largest command would take longer than a command may.
+  const mutationBytes = Math.ceil((plan.shape.bulkMax / 200) * plan.shape.memberBytes)
+  const drawn = { drawnAtLeast: { 'collections.mutation-bytes': mutationBytes } }
+  const tuning = isTuned ? drawn : undefined
   const broken: Error[] = []
   const stopListening = onBrokenInvariant((error) => broken.push(error))
   await redis.ask('FLUSHALL')
