@@ -235,11 +235,11 @@ export class KeyOrder {
     const lanes = ids.map((id) => this.laneOf(id))
     const isWrite = useOf(operation.body) === 'write'
     const isHolder = operation.hold !== undefined
-    const mayStart = lanes.every(
-      (lane) => (isHolder || lane.queue.length === 0) && admits(lane, operation),
-    )
     operation.lanes = lanes
     operation.number = this.queued++
+    const mayStart = lanes.every(
+      (lane) => admits(lane, operation) && (isHolder || mayPassQueue(lane, operation)),
+    )
     const first = lanes[0]!
     if (!isClaimed && !isHolder && (isWrite ? first.claimants.size : first.parked.length) > 0) {
       first.lastHold = undefined
@@ -340,13 +340,22 @@ function isClaimOver({ claimants, parkedSinceMs }: Lane, nowMs: number): boolean
   return [...claimants].some(({ busySinceMs }) => nowMs >= busySinceMs + FUNCTION_WAIT_MS)
 }
 
-function admits({ running, holder, strays }: Lane, { hold, body }: Operation): boolean {
+function admits({ running, holder, strays }: Lane, { hold, body, number }: Operation): boolean {
   if (holder !== hold || (strays.length > 0 && useOf(body) !== 'read')) return false
   if (running.size === 0) return true
   // A write with a `timestamp` does not wait for others that have one. It would only get older, and
   // a Paxos round could supersede it meanwhile. If one running write has a `timestamp`, all have.
   const [earlier] = running
-  return hasTimestamp(body) && hasTimestamp(earlier!.body)
+  if (!hasTimestamp(earlier!.body)) return false
+  // A read does not wait for the writes that have passed it, which might never end.
+  return hasTimestamp(body) || (useOf(body) === 'read' && number < earlier!.number)
+}
+
+/** Only a write with a `timestamp` passes waiting calls, and only reads. */
+function mayPassQueue({ queue }: Lane, { body }: Operation): boolean {
+  if (queue.length === 0) return true
+  if (queue.length > GROUP_MAX || !hasTimestamp(body)) return false
+  return queue.every((call) => !(call instanceof Hold) && useOf(call.body) === 'read')
 }
 
 function quietAtMs({ strays }: Lane): number {

@@ -92,17 +92,41 @@ describe('own timestamp: the promised round never comes', () => {
     })
   })
 
-  test("the client's next write has a later timestamp: it takes effect", async () => {
+  test.each([0, 2])('%i reads follow, then a later timestamp: it takes effect', async (count) => {
     await withCluster({ nodes: 3, seed: 1, node: { partitionBits: 10 } }, async (cluster) => {
       const client = await connectClient(cluster)
       const timestamp = await promiseRound(cluster)
       const late = client.set('k', 'late', { timestamp })
+      const reads = Array.from({ length: count }, () => client.get('k'))
       const next = client.set('k', 'next', { timestamp: timestamp + 100 })
       const receipts = await cluster.run(Promise.all([late, next]))
       expect(receipts.map(({ superseded }) => superseded)).toEqual([true, false])
+      await cluster.run(Promise.all(reads))
       expect(await cluster.run(client.get('k'))).toBe('next')
       await cluster.run(client.disconnect())
     })
+  })
+})
+
+test('own timestamp: writes that never pause: a read waits only for the earlier ones', async () => {
+  await withCluster({ nodes: 3, seed: 1, node: { partitionBits: 10 } }, async (cluster) => {
+    const client = await connectClient(cluster)
+    const timestamp = Math.floor(cluster.clientPorts().clock.wallMs())
+    let count = 0
+    let isRead = false
+    const write = async () => {
+      while (!isRead && count < 500) {
+        count += 1
+        await client.set('k', count, { timestamp: timestamp + count })
+      }
+    }
+    const writers = Array.from({ length: 8 }, write)
+    const read = await cluster.run(client.get('k'))
+    isRead = true
+    expect(read).toBeGreaterThanOrEqual(8)
+    expect(count).toBeLessThan(100)
+    await cluster.run(Promise.all(writers))
+    await cluster.run(client.disconnect())
   })
 })
 
