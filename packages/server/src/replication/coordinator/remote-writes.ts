@@ -86,12 +86,13 @@ export class RemoteWrites {
 
   /** Sends one report to each other datacenter that has some of `replicas`. */
   reportChosen(
-    { view, row, partition, hash, cell, stampAt }: WriteOperation,
+    { view, row, members, partition, hash, cell, stampAt }: WriteOperation,
     replicas: number,
   ): void {
+    const live = replicas & view.liveAmong(members)
     for (const all of remoteReplicasOf(view, row).byDatacenter.values()) {
-      if ((all & replicas) === 0) continue
-      const seats = seatsAmong(row, all & replicas)
+      if ((all & live) === 0) continue
+      const seats = seatsAmong(row, all & live)
       const receiver = chooseReceiver(seats, partition)
       const others = seats.filter((seat) => seat !== receiver)
       reportChosen(view, receiver, hash, cell, stampAt, others)

@@ -37,16 +37,22 @@ async function untilHintsAreDelivered(index: number): Promise<void> {
   }
 }
 
-test('remote writes: the home replaces them: its replicas read nothing', async () => {
-  cluster = await startSites()
-  const keys = keysOf(50)
-  await setAll(new Door(cluster, WEST), keys, 'west')
-  await cluster.advance(5_000)
-  const reads = () => cluster.nodesIn('east').map((it) => partsOf(cluster, it).store.stats().reads)
-  const before = reads()
-  await setAll(new Door(cluster, EAST), keys, 'east')
-  expect(reads()).toEqual(before)
-})
+test.each([3, 2])(
+  'remote writes: a home of %i live nodes replaces them: no reads',
+  async (live) => {
+    cluster = await startSites()
+    const home = cluster.nodesIn('east')
+    for (const index of home.splice(live)) cluster.kill(index)
+    await cluster.advance(15_000)
+    const keys = keysOf(50)
+    await setAll(new Door(cluster, WEST), keys, 'west')
+    await cluster.advance(5_000)
+    const reads = () => home.map((it) => partsOf(cluster, it).store.stats().reads)
+    const before = reads()
+    await setAll(new Door(cluster, EAST), keys, 'east')
+    expect(reads()).toEqual(before)
+  },
+)
 
 test('remote writes: one at a time: each value crosses the link once, by any receiver', async () => {
   cluster = await startSites()
