@@ -8,7 +8,9 @@ import { runPlan } from './run'
 /** Adds a sleep of all machines to the faults of a run, which lasts that much longer. */
 function withSleep(plan: Plan): Plan {
   const random = new KeyedRandom(plan.seed, 'plan:sleep')
-  const atMs = Math.round(random.between(200, 2_500))
+  // The faults end with the last call, and clients of atomic calls can be done within a second.
+  const workMs = plan.operations[0]!.reduce((sum, { waitMs }) => sum + waitMs, 0)
+  const atMs = Math.min(Math.round(random.between(200, 2_500)), workMs - 1)
   // The rig keeps sampling during the sleep, so an hour would cost much and show no more.
   const forMs = Math.round(random.between(2_000, 60_000))
   const clocks = plan.seed % 2 === 0 ? 'both' : 'wall'
