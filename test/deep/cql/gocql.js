@@ -23,9 +23,6 @@ const REASONS = Object.fromEntries(
       ...['TestAggregateMetadata', 'TestFunctionMetadata', 'TestKeyspaceMetadata'],
       ...['TestSchemaEvents', 'TestUDF'],
     ],
-    'a server that reports version 5.0, or the test skips itself': [
-      'TestSliceMapMapScanVectorTypes',
-    ],
     'types that name a Java class': ['TestLexicalUUIDType'],
     'traces in system_traces': ['TestTracing'],
   }).flatMap(([reason, names]) => names.map((name) => [name, reason])),
