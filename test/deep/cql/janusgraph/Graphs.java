@@ -42,7 +42,9 @@ public class Graphs {
   }
 
   static void withThreeReplicas() throws Exception {
-    JanusGraph graph = defaults().set("storage.cql.replication-factor", 3).open();
+    // The default limit counts dead nodes, and so can exceed the driver's 1,024 calls per node.
+    var settings = defaults().set("storage.cql.back-pressure-limit", 1024);
+    JanusGraph graph = settings.set("storage.cql.replication-factor", 3).open();
     create(graph);
     grow(graph, 1, VERTICES / 2);
     // The node dies while the load goes on.
