@@ -69,7 +69,7 @@ export const SERIAL_BUGS: readonly PlantedBug[] = [
     rig: 'tests',
     name: 'a round that changes nothing overwrites a write at ONE',
     suites: ['packages/server/test/replication/paxos/write-at-one'],
-    tests: 'the write stays',
+    tests: 'a round does not undo it',
     plant: () => replace(WeakGuard, 'hiddenBy', () => () => undefined),
   },
   {

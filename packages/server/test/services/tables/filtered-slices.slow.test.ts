@@ -173,6 +173,15 @@ describe('filtered slices', () => {
     }
   })
 
+  test('a step misses a write and becomes a zone: later reads find the write', async () => {
+    const replica = new Replica()
+    const range = replica.fill(64)
+    const late = cellOf(update(0, 2))
+    replica.onRead = jest.fn().mockImplementationOnce(() => replica.write(late))
+    await replica.read([range])
+    expect((await replica.read([range]))[0]!.cells).toEqual([late])
+  })
+
   test('reads time out and the zones are too many: each read still gets further', async () => {
     const replica = new Replica(lowered('tables.zones-bytes'), 500)
     const range = replica.fill(3_000)
