@@ -32,6 +32,7 @@ export const LEASE_BUGS: readonly PlantedBug[] = [
     rig: 'tests',
     suites: ['packages/backup/test/restore/leases.slow'],
     tests: 'just then',
+    seedsFactor: 1,
     plant: () =>
       replace(
         Target,
