@@ -1,5 +1,6 @@
 import type { ClientOptions } from '@cassiopeia/client'
 import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
+import { DeadlineWheel } from '../../../packages/server/src/replication/coordinator/deadline-wheel'
 import { chooseSeed, testSeeds } from '../../seed'
 import { byTier } from '../../tiers'
 import { sdkDoor } from './doors'
@@ -75,6 +76,23 @@ describe('stall', () => {
       if (patient.longestMs < GIVEN_UP_MS) expect(usedMs / patient.usedMs).toBeLessThan(1.5)
     })
   }
+
+  test('stall: late operations are watched again during a tick: one timer ticks', async () => {
+    const { cluster, load } = await start()
+    using advance = jest.spyOn(DeadlineWheel.prototype, 'advance')
+    const { mock } = advance
+    for (const node of [1, 2]) {
+      cluster.pause(node)
+      cluster.simulation.at(load.nowMs + GIVEN_UP_MS, () => cluster.resume(node))
+    }
+    await load.burst(60)
+    for (const wheel of new Set(mock.contexts)) {
+      const ticks = mock.calls.filter((_, i) => mock.contexts[i] === wheel).map(([nowMs]) => nowMs)
+      const gaps = ticks.slice(1).map((nowMs, i) => nowMs - ticks[i])
+      expect(Math.min(...gaps)).toBeGreaterThan(1)
+    }
+    expect(mock.calls.length).toBeGreaterThan(10)
+  })
 
   test.each<[string, Stall]>([
     ['stops', (cluster) => cluster.pause(0)],

@@ -53,7 +53,7 @@ export const OVERLOAD_BUGS: readonly PlantedBug[] = [
   {
     ...STALL,
     name: 'a tick of the wheel starts a timer although `watch` has started one',
-    tests: 'disks stall',
+    tests: 'one timer ticks',
     plant: () => {
       let isWatching = false
       return all(
