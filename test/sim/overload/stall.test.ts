@@ -27,6 +27,13 @@ function pause(afterMs: number): Stall {
   }
 }
 
+function pauseAllButFirst(cluster: SimulatedCluster, forMs: number): void {
+  for (const node of [1, 2]) {
+    cluster.pause(node)
+    cluster.simulation.at(cluster.simulation.nowMs + forMs, () => cluster.resume(node))
+  }
+}
+
 const STALLS: Record<string, Stall> = {
   'processes stop before the writes arrive': pause(0),
   'processes stop in the middle of the writes': pause(15),
@@ -77,14 +84,20 @@ describe('stall', () => {
     })
   }
 
+  test('stall: the replicas answer after the first attempt: no write times out', async () => {
+    const { cluster, load } = await start()
+    pauseAllButFirst(cluster, STALL_MS)
+    await load.burst(60)
+    expect(load.with('ok').length).toBe(60)
+    expect(timeOf(load.calls, 1)).toBeGreaterThan(300)
+    expect(cluster.node(0).coordinator.shared.counters.timeouts).toBe(0)
+  })
+
   test('stall: late operations are watched again during a tick: one timer ticks', async () => {
     const { cluster, load } = await start()
     using advance = jest.spyOn(DeadlineWheel.prototype, 'advance')
     const { mock } = advance
-    for (const node of [1, 2]) {
-      cluster.pause(node)
-      cluster.simulation.at(load.nowMs + GIVEN_UP_MS, () => cluster.resume(node))
-    }
+    pauseAllButFirst(cluster, GIVEN_UP_MS)
     await load.burst(60)
     for (const wheel of new Set(mock.contexts)) {
       const ticks = mock.calls.filter((_, i) => mock.contexts[i] === wheel).map(([nowMs]) => nowMs)

@@ -27,7 +27,7 @@ export const OVERLOAD_BUGS: readonly PlantedBug[] = [
   {
     ...STALL,
     name: 'a write times out at its deadline although its replicas are only slow',
-    tests: 'disks stall',
+    tests: 'no write times out',
     plant: () =>
       replace(
         WriteCoordinator,
@@ -131,7 +131,8 @@ export const OVERLOAD_BUGS: readonly PlantedBug[] = [
   {
     ...BUSY,
     name: 'large cells of rounds may fill the whole store',
-    tests: 'beside GETSETs',
+    tests: 'beside GETSETs .* 1 nodes',
+    seedsFactor: 1,
     plant: () => replace(AtomicShare, 'fits', () => () => true),
   },
   {

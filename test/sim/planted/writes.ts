@@ -126,8 +126,9 @@ export const WRITE_BUGS: readonly PlantedBug[] = [
   {
     rig: 'tests',
     name: 'a write that a key has forgotten runs again',
-    suites: ['test/sim/scenarios/busy-key'],
-    tests: 'one holder',
+    suites: ['test/linearizable/write-protocol'],
+    tests: '"set"., 2 rounds',
+    seedsFactor: 1,
     plant: () => replace(Lineage, 'fateOf', () => () => 'never'),
   },
   {

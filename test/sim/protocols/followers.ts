@@ -84,8 +84,8 @@ export function followers(scene: Scene): Workload {
       mirror = reader.mirror(PREFIX)
       await Promise.all([watch.started, mirror.ready])
       await local?.begin()
-      void follow()
-      void readChanges(mirror)
+      scene.inBackground(follow())
+      scene.inBackground(readChanges(mirror))
       const subscriber = scene.redis(2)
       subscriber.onMessage = (message) => notified.add(String(message.at(-1)))
       const channel = `__keyevent@${scene.keyspace === undefined ? 0 : 1}__:set`

@@ -106,7 +106,7 @@ export class LocalFollowers {
     const follower = { datacenter, watch, mirror, reported: new Set<string>(), hasGap: false }
     await Promise.all([watch.started, mirror.ready])
     this.followers.push(follower)
-    void this.read(follower)
+    this.scene.inBackground(this.read(follower))
   }
 
   private async read(follower: Follower): Promise<void> {

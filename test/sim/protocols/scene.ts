@@ -163,6 +163,11 @@ export class Scene {
     this.world.incident(rule, `${this.name} at ${this.nowMs.toFixed(1)} ms: ${message}`)
   }
 
+  /** Reports the failure of work that nobody awaits. It also fails if its run is broken off. */
+  inBackground(work: Promise<void>): void {
+    work.catch((error: Error) => this.wrong('stuck', error.message))
+  }
+
   /** A text of seven digits that no other call of this workload gets. */
   unique(): string {
     this.sequence += 1
