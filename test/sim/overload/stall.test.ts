@@ -73,6 +73,8 @@ async function costOf(
   return { usedMs: usedMs() - beforeMs, longestMs: timeOf(load.calls, 1) }
 }
 
+afterEach(() => jest.restoreAllMocks())
+
 describe('stall', () => {
   for (const [name, stall] of Object.entries(STALLS)) {
     const title = `stall: ${name}: the writes cost little more than with a client that just waits`
@@ -95,13 +97,12 @@ describe('stall', () => {
 
   test('stall: late operations are watched again during a tick: one timer ticks', async () => {
     const { cluster, load } = await start()
-    using advance = jest.spyOn(DeadlineWheel.prototype, 'advance')
-    const { mock } = advance
+    const { mock } = jest.spyOn(DeadlineWheel.prototype, 'advance')
     pauseAllButFirst(cluster, GIVEN_UP_MS)
     await load.burst(60)
     for (const wheel of new Set(mock.contexts)) {
       const ticks = mock.calls.filter((_, i) => mock.contexts[i] === wheel).map(([nowMs]) => nowMs)
-      const gaps = ticks.slice(1).map((nowMs, i) => nowMs - ticks[i])
+      const gaps = ticks.slice(1).map((nowMs, i) => nowMs - ticks[i]!)
       expect(Math.min(...gaps)).toBeGreaterThan(1)
     }
     expect(mock.calls.length).toBeGreaterThan(10)

@@ -158,7 +158,7 @@ describe('watch', () => {
       )
       // Only the changes of one key are ordered. The sort is stable.
       const byKey = (all: unknown[][]) => [...all].sort(([a], [b]) => `${a}`.localeCompare(`${b}`))
-      expect(byKey(ready.short)).toEqual(byKey(expected))
+      expect(byKey(ready.short as unknown[][])).toEqual(byKey(expected))
     })
   })
 
