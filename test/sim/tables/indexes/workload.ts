@@ -71,7 +71,9 @@ export function indexes(stage: Stage): TableWorkload {
     isPaused = false
     const failed = answers.find(({ call }) => call.outcome !== 'ok')?.call
     if (failed !== undefined && around && stores.areBuilt) {
-      await client.persist(failed.text, { level: failed.level })
+      // The plain reads needed only a few partitions. A query also needs those of a dead node.
+      const lacksReplica = failed.level === 'ALL' && scene.plan.staysDead !== undefined
+      await client.persist(failed.text, { level: lacksReplica ? 'QUORUM' : failed.level })
     }
   }
 
