@@ -163,7 +163,7 @@ export class Scene {
     this.world.incident(rule, `${this.name} at ${this.nowMs.toFixed(1)} ms: ${message}`)
   }
 
-  /** Reports the failure of work that nobody awaits. It also fails if its run is broken off. */
+  /** Reports an error of `work` as a violation, so that it does not end the process. */
   inBackground(work: Promise<void>): void {
     work.catch((error: Error) => this.wrong('stuck', error.message))
   }
