@@ -36,7 +36,7 @@ testWithSeaweed('s3: a real server: signatures, ranges, pages and errors', async
   const wrongKey = open('s3://acme', { AWS_SECRET_ACCESS_KEY: 'wrong' })
   await expect(wrongKey.get('pack')).rejects.toThrow(/SignatureDoesNotMatch/)
   await expect(open('s3://missing').get('pack')).rejects.toThrow(/NoSuchBucket/)
-  seaweed.pause()
+  await seaweed.pause()
   await expect(bucket.get('pack', { timeoutMs: 100 })).rejects.toMatchObject({
     code: 'CASSIO_BUCKET_UNAVAILABLE',
   })

@@ -1,7 +1,7 @@
 /** A real S3 server on loopback: SeaweedFS, whose program is `weed`. */
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { sign } from 'aws4'
 import { type Cleanup, freePorts, LOCAL_HOST, until } from '../integration/world'
@@ -15,9 +15,8 @@ export const testWithSeaweed: jest.It = isInstalled ? test : test.skip
 export interface Seaweed {
   /** The environment variables that lead to it. It has one bucket, `acme`. */
   readonly variables: Readonly<Record<string, string>>
-  /** Stops and continues the process, which then accepts connections and does not answer. */
-  pause(): void
-  resume(): void
+  /** Stops the process, which then accepts connections and does not answer. */
+  pause(): Promise<void>
 }
 
 export async function startSeaweed(cleanup: Cleanup): Promise<Seaweed> {
@@ -53,7 +52,16 @@ export async function startSeaweed(cleanup: Cleanup): Promise<Seaweed> {
       AWS_SECRET_ACCESS_KEY: KEYS.secretAccessKey,
       AWS_EC2_METADATA_DISABLED: 'true',
     },
-    pause: () => void child.kill('SIGSTOP'),
-    resume: () => void child.kill('SIGCONT'),
+    async pause() {
+      child.kill('SIGSTOP')
+      await until('SeaweedFS has stopped', () => hasStopped(child.pid!))
+    },
   }
+}
+
+/** One thread receives a signal. The others go on answering until it has been scheduled. */
+function hasStopped(pid: number): boolean {
+  if (process.platform !== 'linux') return true
+  const statusOf = (thread: string) => readFileSync(`/proc/${pid}/task/${thread}/status`, 'utf8')
+  return readdirSync(`/proc/${pid}/task`).every((thread) => /^State:\s+T/m.test(statusOf(thread)))
 }
