@@ -42,7 +42,7 @@ export {
   wholePartition,
 } from './partition-reader'
 export { PartitionSnapshot, SnapshotChanged } from './partition-snapshot'
-export { outsideRanges } from './range-deletes'
+export { highestCovering, outsideRanges } from './range-deletes'
 export { renumberedCells } from './renumber'
 export * from './row'
 export * from './row-key'

@@ -146,6 +146,20 @@ export function applyDeletes(cells: readonly Buffer[], ascending: readonly Store
 
 /** Returns the cells that lie outside all these deletes of ranges, whatever their timestamps. */
 export function outsideRanges(cells: readonly Buffer[], deletes: readonly Buffer[]): Buffer[] {
+  return withDeletes(cells, deletes)
+    .filter(({ deleted }) => deleted === NEVER)
+    .map(({ last }) => last)
+}
+
+/** Returns the highest timestamp of the deletes of ranges that cover any of the cells, or 0. */
+export function highestCovering(cells: readonly Buffer[], deletes: readonly Buffer[]): bigint {
+  return withDeletes(cells, deletes).reduce(
+    (top, { deleted }) => (deleted > top ? deleted : top),
+    0n,
+  )
+}
+
+function withDeletes(cells: readonly Buffer[], deletes: readonly Buffer[]): StoredRow[] {
   const rows = cells
     .toSorted((a, b) => cellKey(a, 0).compare(cellKey(b, 0)))
     .map((cell) => new StoredRow(cell, partAtOf(cell) + 1, placeEndOf(cell)))
@@ -153,7 +167,7 @@ export function outsideRanges(cells: readonly Buffer[], deletes: readonly Buffer
     deletes,
     rows.filter(({ last }) => last[partAtOf(last)] === KeyPart.rows),
   )
-  return rows.filter(({ deleted }) => deleted === NEVER).map(({ last }) => last)
+  return rows
 }
 
 export function spanOfCell(cell: Buffer): ReturnType<typeof spanOfPlace> {

@@ -295,6 +295,23 @@ test.each(['k = 1', 'k = 1 AND c < 2', 'k = 1 AND c = 1'])(
   },
 )
 
+test('conditions: a delete of a range is ahead: it lifts only the rows in the range', async () => {
+  const wide = ['CREATE TABLE t (k int, c int, v int, PRIMARY KEY (k, c))']
+  await withTables({ schema: wide, nodes: 1 }, async (world, cluster) => {
+    const { clock } = cluster.clientPorts()
+    const aheadMs = Math.floor(clock.wallMs() + 3_000)
+    const timestamp = BigInt(aheadMs) * 1000n
+    await world.run('DELETE FROM t WHERE k = 1 AND c < 2', [], { timestamp })
+    for (const c of [1, 2]) {
+      await world.run('INSERT INTO t (k, c, v) VALUES (1, ?, 1) IF NOT EXISTS', [c])
+    }
+    expect(clock.wallMs()).toBeLessThan(aheadMs - 2_000)
+    await cluster.advance(5)
+    await world.run('UPDATE t SET v = 2 WHERE k = 1 AND c = 2')
+    expect(await world.run('SELECT v FROM t')).toEqual([{ v: 1 }, { v: 2 }])
+  })
+})
+
 test("conditions: a client's clock is wrong: its changes keep their order", async () => {
   await withTables({ schema, nodes: 1 }, async (world, cluster) => {
     const { clock } = cluster.clientPorts()

@@ -3,6 +3,7 @@ import {
   contentOfCell,
   datedCell,
   type Entry,
+  highestCovering,
   isDatedCell,
   KeyPart,
   lowestTimestamp,
@@ -181,15 +182,21 @@ export class ConditionRules {
       subjectsByRow.set(rowOf(cell), subjects)
     }
     let highest = highestUpTo(covered, limit - 1n)
+    const ranges: Buffer[] = []
     for (const cell of cells) {
       const timestamp = isTombstone(cell, 0) ? 0n : timestampOfCell(cell)
       if (timestamp <= highest || timestamp >= limit) continue
+      if (cell[partAtOf(cell)] === KeyPart.ranges) {
+        ranges.push(cell)
+        continue
+      }
       const own = subjectsByRow.get(rowOf(cell))
       if (own === undefined && cell[partAtOf(cell)] === KeyPart.rows) continue
       const isRival = (subject: Subject) => subject === 'delete' || own?.has(subject)
       if (own?.has('delete') || subjectsOf(cell).some(isRival)) highest = timestamp
     }
-    return highest
+    const covering = highestCovering(written, ranges)
+    return covering > highest ? covering : highest
   }
 
   /**
