@@ -18,9 +18,11 @@ import type { Plan } from '../plan'
  * bank has up to 120 accounts. A read that locks first takes up to 3 s, and runs twice if the
  * leader declines its answer as too large. A replica that takes a promise for abandoned within one
  * round trip overtakes every round from outside the home. A read may wait for a stream, of which
- * each page takes a round trip.
+ * each page takes a round trip. So does each page of a scan, and a SELECT has time for only 19.
  */
 const LONG_LINK_MINIMUMS = {
+  'replica.page-bytes': 16_384,
+  'coordinator.scan-page-bytes': 16_384,
   'repair.stream-bytes': 4_096,
   'transactions.lock-window': 64,
   'transactions.hasty-attempts': 1,
