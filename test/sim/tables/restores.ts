@@ -6,6 +6,7 @@ import {
   type SavedPoint,
   Scratch,
 } from '../../../packages/backup/src'
+import { gapsOf } from '../../../packages/backup/src/repository/manifest'
 import { restore } from '../../../packages/backup/src/restore/restore'
 import { ClientCluster } from '../../../packages/backup/src/runner/client-cluster'
 import { Runner } from '../../../packages/backup/src/runner/runner'
@@ -38,8 +39,10 @@ export class Restores {
     while (this.taken === undefined && !scene.isOver) {
       const invokeMs = scene.nowMs
       const runner = new Runner(new ClientCluster(client, ports), this.repository, ports, {})
-      const { outcome } = await scene.attempt('backup', () => runner.backUp())
-      if (outcome === 'ok') this.taken = { invokeMs, completeMs: scene.nowMs }
+      const { value } = await scene.attempt('backup', () => runner.backUp())
+      // `cassio backup` exits with 1 if a keyspace was unavailable.
+      const isComplete = value !== undefined && gapsOf(value.manifest) === undefined
+      if (isComplete) this.taken = { invokeMs, completeMs: scene.nowMs }
       else await scene.sleep(RETRY_MS)
     }
   }
