@@ -36,6 +36,7 @@ function redis(command, share, { depth = 16, before } = {}) {
 
 const SDK_CALLS = {
   set: (client, n) => client.set(`key:${n}`, VALUE),
+  'set at ONE': (client, n) => client.set(`one:${n}`, VALUE, { consistency: 'ONE' }),
   get: (client, n) => client.get(`key:${n}`),
   increment: (client, n) => client.increment(`counter:${n}`),
   transaction: (client, n) =>
@@ -108,6 +109,7 @@ const WORKS = [
   redis('lpush', 0.1, { before: 'del mylist' }),
   sdk('set', 256),
   sdk('get', 256),
+  sdk('set at ONE', 256),
   sdk('increment', 64),
   sdk('increment', 1),
   sdk('transaction', 64),
