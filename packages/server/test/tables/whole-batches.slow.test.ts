@@ -312,6 +312,31 @@ test('conditions: a delete of a range is ahead: it lifts only the rows in the ra
   })
 })
 
+test('conditions: one round deletes a range twice: the next round rises above both', async () => {
+  await withTables({ schema }, async (world, cluster) => {
+    const { clock } = cluster.clientPorts()
+    const ahead = (ms: number) => ({ timestamp: BigInt(Math.floor(clock.wallMs() + ms)) * 1000n })
+    const raise = (c: number) => `UPDATE t SET v = 2 WHERE k = 1 AND c = ${c} IF v = 1`
+    const range = 'DELETE FROM t WHERE k = 1 AND c < 10'
+    const session = world.newSession([0])
+    await cluster.run(session.run('SELECT * FROM t'))
+    await world.run(insert(1, 100), [], ahead(3_000))
+    await world.run(raise(100))
+    await world.run(insert(1, 50), [], ahead(45))
+    // The batches wait for the first statement, and then share a round. At ALL, the caller writes
+    // its cells again afterwards.
+    const running = [
+      session.run(`${insert(1, 70)} IF NOT EXISTS`),
+      session.run(batchOf(range, raise(50)), [], { level: CqlLevel.ALL }),
+      session.run(batchOf(range, `${insert(1, 60)} IF NOT EXISTS`)),
+    ]
+    await cluster.advance(20)
+    await cluster.run(Promise.all([...running, session.run(batchOf(insert(1, 5), raise(60)))]))
+    const rows = await world.run('SELECT c FROM t WHERE k = 1', [], { level: CqlLevel.ALL })
+    expect(rows.map(({ c }) => c)).toEqual([5, 50, 60, 70, 100])
+  })
+})
+
 test("conditions: a client's clock is wrong: its changes keep their order", async () => {
   await withTables({ schema, nodes: 1 }, async (world, cluster) => {
     const { clock } = cluster.clientPorts()

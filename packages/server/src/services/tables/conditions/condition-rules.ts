@@ -186,11 +186,12 @@ export class ConditionRules {
     for (const cell of cells) {
       const timestamp = isTombstone(cell, 0) ? 0n : timestampOfCell(cell)
       if (timestamp <= highest || timestamp >= limit) continue
-      if (cell[partAtOf(cell)] === KeyPart.ranges) {
+      const own = subjectsByRow.get(rowOf(cell))
+      // A delete of the same range stays a rival, because the header lists only the later one.
+      if (own === undefined && cell[partAtOf(cell)] === KeyPart.ranges) {
         ranges.push(cell)
         continue
       }
-      const own = subjectsByRow.get(rowOf(cell))
       if (own === undefined && cell[partAtOf(cell)] === KeyPart.rows) continue
       const isRival = (subject: Subject) => subject === 'delete' || own?.has(subject)
       if (own?.has('delete') || subjectsOf(cell).some(isRival)) highest = timestamp
