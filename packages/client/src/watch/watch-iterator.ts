@@ -114,6 +114,7 @@ export abstract class WatchIterator<Event> implements AsyncIterableIterator<Even
   /** Ends the watch. `break` in a `for await` loop calls it. */
   async return(): Promise<IteratorResult<Event, undefined>> {
     this.isOver = true
+    if (this.events.length > 0) this.currentMs = this.takenMs
     this.events = []
     this.aborter.abort()
     return { done: true, value: undefined }

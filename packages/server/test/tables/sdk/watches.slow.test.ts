@@ -55,6 +55,17 @@ test('cql.watch: each kind of change gives its event, also while a node is dead'
     expect(ofKeys.flat()).toEqual([])
   }))
 
+test('cql.watch: it ends with unread events: staleMs does not pass their writes', () =>
+  withSdk({}, async ({ cluster, client: { cql } }) => {
+    const watch = cql.watch('t')
+    await cluster.run(watch.started)
+    for (const p of [1, 2]) await cluster.run(cql.execute(INSERT, [p, 1, 'a']))
+    await cluster.advance(3_000)
+    await cluster.run(watch.next())
+    await cluster.run(watch.return())
+    expect(watch.staleMs).toBeGreaterThanOrEqual(3_000)
+  }))
+
 test('cql.watch: a node returns, and gets hints and repairs: no event', () =>
   withSdk({ nodes: 3 }, async ({ cluster, client: { cql } }) => {
     cluster.kill(2)
