@@ -139,7 +139,10 @@ export function watches(stage: Stage): TableWorkload {
         scene.wrong('row-missed', `no event by ${claim.untilMs.toFixed(1)} for ${inWords(call)}`)
       }
     }
-    const gap = events.find((event) => event.type === 'gap')
+    // A replica ingests what it lacks beyond this size, usually 5 MiB, and that causes a gap.
+    const ingestsEarly = scene.world.simulation.tuning.changed.has('repair.whole-bytes')
+    const isNeeded = (reason: string) => ingestsEarly && reason.startsWith('repair has copied')
+    const gap = events.find((event) => event.type === 'gap' && !isNeeded(event.reason))
     if (gap && scene.isCalm) scene.wrong('calm', `a gap at ${gap.atMs} ms`)
   }
 
