@@ -7,9 +7,11 @@ import { isServed } from './promises'
  * A cut between datacenters fails no call that needs only the caller's own datacenter. Only runs
  * without any other fault are judged.
  */
-export function checkLocalProgress({ plan, records }: History): Violation[] {
+export function checkLocalProgress({ plan, records, deaths }: History): Violation[] {
   const { sites, kinds } = plan
   if (sites === undefined || plan.buggify || kinds.join() !== 'siteCut') return []
+  // The workload `keyspaces` kills nodes whatever the plan's faults are.
+  if (deaths > 0) return []
   // Without a scheme all nodes form one datacenter, whatever their names.
   if (sites.hasNoScheme) return []
   const { factors, home } = layoutOf(sites)
