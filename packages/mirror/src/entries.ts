@@ -37,7 +37,7 @@ interface Expiry {
 /** The estimated memory per key besides its cell and name, here and in `MirrorStore` together. */
 export const OVERHEAD_BYTES = 250
 /** How long removed keys are remembered. A watch that changes nodes may repeat old versions. */
-const GONE_MS = 60_000
+export const GONE_MS = 60_000
 /** While no scan is running, at most this many removed keys are remembered. */
 const GONE_MAX = 100_000
 /**

@@ -7,10 +7,21 @@ import {
   invariant,
   isTombstone,
   KeyMap,
+  type StampText,
   stampMs,
+  stampTextMs,
   unpackCells,
 } from '@cassiopeia/protocol'
-import { Entries, type Entry, EXPIRED, MISSING, nameOf, OVERHEAD_BYTES, stampOf } from './entries'
+import {
+  Entries,
+  type Entry,
+  EXPIRED,
+  GONE_MS,
+  MISSING,
+  nameOf,
+  OVERHEAD_BYTES,
+  stampOf,
+} from './entries'
 import {
   type MirrorSink,
   type MirrorState,
@@ -52,7 +63,8 @@ const READS_COMPARED_MAX = 1_000
  * 3. If a scan lacks a key of the mirror, or shows an older version, the scan may just have passed
  *    that key before it was written. So the key is read before it is removed or reverted.
  * 4. A scan shows no tombstones, so an old version from the watch could resurrect a deleted key. So
- *    if the version may predate the scan, and the scan has not returned the key, the key is read.
+ *    if the version may predate the scan after the last gap, and the latest scan has not returned
+ *    the key, the key is read.
  * 5. A read may miss a write that is still on its way to a quorum, and the watch will not report
  *    that write again. So a read that contradicts a recent version is repeated after
  *    `IN_FLIGHT_MS`.
@@ -75,14 +87,16 @@ export class MirrorCore {
    * running. `hasOpenGap`: the watch had a gap since the start of the last scan that has finished.
    */
   private hasNewGap = true
-  private hasOpenGap = true
-  private scan = { number: 0, startMs: NEVER, startWallMs: NEVER, isRunning: false }
+  hasOpenGap = true
+  private scan = { number: 0, startMs: NEVER, isRunning: false }
+  /** The start of the latest scan that a gap has caused, for rule 4. */
+  private gapScan = { startMs: NEVER, startWallMs: NEVER }
   /** Whether the watch reports how current it is. Nodes of older releases do not report that. */
   isDated = true
 
   /** @param accepts Selects the keys to keep. */
   constructor(
-    sink: Pick<MirrorSink, 'put' | 'remove'>,
+    private readonly sink: Pick<MirrorSink, 'put' | 'remove' | 'onSkip'>,
     private readonly accepts: (key: Buffer) => boolean = () => true,
   ) {
     this.entries = new Entries(sink)
@@ -128,6 +142,7 @@ export class MirrorCore {
   onGap(): void {
     this.hasNewGap = true
     this.hasOpenGap = true
+    this.sink.onSkip?.()
   }
 
   /** Brings forward the reads and scans that the mirror needs to be current up to `wantedMs`. */
@@ -152,12 +167,13 @@ export class MirrorCore {
   }
 
   /** Applies an event from a watch on the cluster. */
-  onChanges({ cells, marks, signal, currentMs, time }: SourceEvent, nowMs: number): void {
+  onChanges({ cells, marks, parents, signal, currentMs, time }: SourceEvent, nowMs: number): void {
     this.isDated = time !== undefined
     if (time !== undefined && this.entries.setTime(time, nowMs)) this.onGap()
     if (signal === 'gap') this.onGap()
     for (const [i, cell] of unpackCells(cells).entries()) {
       if (!this.accepts(cellKey(cell, 0))) continue
+      if (parents?.[i] && this.sink.onSkip) this.checkParent(cell, parents[i], nowMs)
       this.onChange(cell, ((marks?.[i] ?? 0) & ChangeMark.valueless) !== 0, nowMs)
     }
     this.watchedMs = Math.max(this.watchedMs, currentMs ?? NEVER)
@@ -166,8 +182,10 @@ export class MirrorCore {
   }
 
   beginScan(nowMs: number): void {
-    const startWallMs = this.entries.wallMs(nowMs)
-    this.scan = { number: this.scan.number + 1, startMs: nowMs, startWallMs, isRunning: true }
+    if (this.hasOpenGap || !this.isDated) {
+      this.gapScan = { startMs: nowMs, startWallMs: this.entries.wallMs(nowMs) }
+    }
+    this.scan = { number: this.scan.number + 1, startMs: nowMs, isRunning: true }
     this.hasNewGap = false
   }
 
@@ -230,6 +248,7 @@ export class MirrorCore {
     if (!isSettled) reads.set(name, { ...read, currentMs: sentMs, dueMs: settledMs, settledMs })
     if (entry === undefined || isTaken) return
     if (cell === undefined) {
+      this.onUnwatched()
       entries.remove(name, MISSING)
       entries.remember(name, { stamp: entry.stamp, isDeleted: false, sinceMs: nowMs })
     } else if (isSettled) entries.put(name, cell, this.scan.number, nowMs)
@@ -286,9 +305,25 @@ export class MirrorCore {
     entries.put(name, cell, this.scan.number, nowMs)
   }
 
+  /** Tells the sink if a change from the watch has replaced a version that never arrived. */
+  private checkParent(cell: Buffer, parent: StampText, nowMs: number): void {
+    const { present, gone } = this.entries
+    const name = nameOf(cell)
+    const known = (present.get(name) ?? gone.get(name))?.stamp
+    const isUnknown = Buffer.from(parent, 'hex').toString('latin1') > (known ?? '')
+    // An old parent of a key without an entry is a delete that the mirror has forgotten.
+    const isOld = known === undefined && stampTextMs(parent) < this.entries.wallMs(nowMs) - GONE_MS
+    if (isUnknown && !isOld) this.sink.onSkip?.()
+  }
+
+  /** Call it before a change that a scan or a read has found. Undated mirrors live on those. */
+  private onUnwatched(): void {
+    if (this.isDated) this.sink.onSkip?.()
+  }
+
   /** Whether this version from the watch may have been overwritten before the scan began. */
   private mayPrecedeScan(cell: Buffer, nowMs: number): boolean {
-    const { startMs, startWallMs } = this.scan
+    const { startMs, startWallMs } = this.gapScan
     const hasPassed = this.isDated ? this.watchedMs >= startMs : nowMs > startMs + IN_FLIGHT_MS
     return !hasPassed || stampMs(cell, CELL_STAMP_AT) <= startWallMs
   }
@@ -303,6 +338,7 @@ export class MirrorCore {
       return true
     }
     if (entry === undefined ? this.isDeleted(name, stamp) : stamp < entry.stamp) return false
+    if (stamp > ((entry ?? entries.gone.get(name))?.stamp ?? '')) this.onUnwatched()
     this.overtake(name)
     entries.put(name, cell, this.scan.number, nowMs)
     return true

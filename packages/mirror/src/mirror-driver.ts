@@ -65,7 +65,9 @@ export class MirrorDriver {
   private settleReady!: { resolve(): void; reject(error: Error): void }
   private readonly aborter = new AbortController()
   private watchAborter: AbortController | undefined
-  private readonly sleepers: Readonly<Record<'watch' | 'scan' | 'read' | 'failed', Sleeper>>
+  private readonly sleepers: Readonly<
+    Record<'watch' | 'scan' | 'page' | 'read' | 'failed', Sleeper>
+  >
   private flushed: Promise<void> = Promise.resolve()
   private expiry: { readonly timer: Timer; readonly dueMs: number } | undefined
   /** The watch, once it has begun. */
@@ -85,7 +87,13 @@ export class MirrorDriver {
   ) {
     this.core = new MirrorCore(sink, options.accepts)
     const sleeper = () => new Sleeper(ports.timers)
-    this.sleepers = { watch: sleeper(), scan: sleeper(), read: sleeper(), failed: sleeper() }
+    this.sleepers = {
+      watch: sleeper(),
+      scan: sleeper(),
+      page: sleeper(),
+      read: sleeper(),
+      failed: sleeper(),
+    }
     this.ready = new Promise((resolve, reject) => {
       this.settleReady = { resolve, reject }
     })
@@ -224,6 +232,7 @@ export class MirrorDriver {
       if (source.reads === undefined) this.apply(() => core.onMirrored(event, this.nowMs()))
       else this.apply(() => core.onChanges(event, this.nowMs()))
       await this.flush()
+      this.sleepers.page.wake()
       if (!core.needsScan) continue
       if (source.reads === undefined) return
       this.sleepers.scan.wake()
@@ -262,12 +271,28 @@ export class MirrorDriver {
     const { core } = this
     core.beginScan(this.nowMs())
     for await (const cells of reads.scan(this.aborter.signal)) {
+      await this.untilWatched()
       this.apply(() => core.onPage(cells, this.nowMs()))
       await this.flush()
       if (this.error !== undefined) return
     }
+    await this.untilWatched()
     this.apply(() => core.endScan(this.nowMs()))
     await this.flush()
+  }
+
+  /**
+   * Waits until the watch has passed what a periodic scan has just read, if the sink minds skipped
+   * versions. Otherwise a page could overtake the watch, and skip versions of a busy key.
+   */
+  private async untilWatched(): Promise<void> {
+    const { core, hurry } = this
+    const sinceMs = this.nowMs()
+    const isNeeded = () => this.sink.onSkip !== undefined && core.isDated && !core.hasOpenGap
+    while (isNeeded() && hurry.reachedMs < sinceMs && this.error === undefined) {
+      if (hurry.wantedMs < sinceMs) this.catchUp()
+      await this.sleepers.page.sleep(IDLE_MS)
+    }
   }
 
   private async readLoop(reads: SourceReads): Promise<void> {

@@ -47,6 +47,8 @@ export interface SourceEvent {
   readonly cells: Buffer
   /** One `ChangeMark` byte for each cell. */
   readonly marks?: Buffer | undefined
+  /** See `WatchAnswer.parents`. Only `MirrorSink.onSkip` needs them. */
+  readonly parents?: readonly string[] | undefined
   /** 'gap': changes may be missing here. 'begin' and 'ready' take effect after `cells`. */
   readonly signal?: 'gap' | 'begin' | 'ready' | undefined
   /** With this event, every write that was acknowledged before this time has been reported. */
@@ -78,6 +80,11 @@ export interface MirrorSink {
   /** @param cell Valid only during the call. */
   put(name: string, cell: Buffer): void
   remove(name: string, removal: Removal): void
+  /**
+   * Called before the changes that may follow a version which the sink never gets. After a gap,
+   * these are all changes until the mirror is current up to the call.
+   */
+  onSkip?(): void
   /**
    * Ends a batch of changes. `state` describes the sink after the batch. While the promise is
    * pending, the mirror fetches nothing more, but changes already in flight may still arrive.

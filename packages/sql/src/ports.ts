@@ -1,6 +1,13 @@
 import type { Clock, Random, Timers, Tuning } from '@cassiopeia/env'
 import type { MirrorSource } from '@cassiopeia/mirror'
-import type { SqlAccess, StampText, StoredValue, TransactionParams } from '@cassiopeia/protocol'
+import type {
+  ScanCursor,
+  ScanParams,
+  SqlAccess,
+  StampText,
+  StoredValue,
+  TransactionParams,
+} from '@cassiopeia/protocol'
 
 export interface SqlPorts {
   readonly clock: Clock
@@ -20,6 +27,10 @@ export interface FoundKey {
 export interface SqlStore {
   /** Returns a source from which to mirror the keys with a prefix. Its `reads` must be set. */
   source(prefix: Buffer): MirrorSource
+  /** Whether the sources follow a datacenter outside the home, which has no locks to wait for. */
+  readonly isLocal?: boolean
+  /** Makes one request of a scan with `awaitsLocks`. @returns where to continue, if anywhere. */
+  awaitLocks(params: ScanParams): Promise<ScanCursor | undefined>
   /** Reads a key at SERIAL. */
   read(key: Buffer, timeoutMs: number): Promise<FoundKey>
   /**

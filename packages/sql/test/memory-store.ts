@@ -1,6 +1,7 @@
 import { type KeyedRandom, Sleeper, sleep } from '@cassiopeia/env'
 import type { MirrorSource, SourceEvent } from '@cassiopeia/mirror'
 import {
+  CassioError,
   CELL_STAMP_AT,
   CellFlag,
   cellBytes,
@@ -18,7 +19,12 @@ import type { FoundKey, SqlPorts, SqlStore } from '../src'
 interface Watcher {
   readonly prefix: string
   /** The versions on their way, each with the time of its arrival. */
-  queue: { readonly cell: Buffer; readonly sentMs: number; readonly dueMs: number }[]
+  queue: {
+    readonly cell: Buffer
+    readonly parent: string
+    readonly sentMs: number
+    readonly dueMs: number
+  }[]
   readonly lastDueMs: Map<string, number>
   readonly rest: Sleeper
   hasGap: boolean
@@ -31,11 +37,21 @@ export class MemoryStore implements SqlStore {
   readonly keys = new Map<string, FoundKey>()
   /** The longest time that a call or a change takes. */
   delayMs = 5
+  /** The oldest watch gets each change this much later. */
+  lagMs = 0
   /** Watches drop all changes while this is set, and report a gap afterwards. */
   isCutOff = false
   /** Watches give no answer until this promise resolves. */
   paused: Promise<void> | undefined
+  /** The chance that a commit's node is lost halfway. */
+  lossChance = 0
+  /** Whether a watch skips a key's version if a commit of `count` keys replaces it in time. */
+  skips = (_name: string, _count: number) => false
+  isLocal = false
   calls = { read: 0, commit: 0, scan: 0 }
+  barriers = 0
+  /** The keys that lost nodes have left locked, each with what completes its write. */
+  private readonly locks = new Map<string, () => void>()
   private readonly watchers = new Set<Watcher>()
   private counter = 0
 
@@ -66,21 +82,39 @@ export class MemoryStore implements SqlStore {
   async read(key: Buffer): Promise<FoundKey> {
     this.calls.read += 1
     await this.travel()
+    this.unlock(key.toString())
     return this.find(key.toString())
+  }
+
+  async awaitLocks(): Promise<undefined> {
+    this.barriers += 1
+    for (const name of [...this.locks.keys()]) {
+      await sleep(this.ports.timers, 1_000 * this.random.unit())
+      this.unlock(name)
+    }
+    await this.travel()
+    return undefined
   }
 
   async commit({ reads, writes }: TransactionParams): Promise<boolean> {
     this.calls.commit += 1
     await this.travel()
     const isSame = reads.every(({ key, stamp, isThere }) => {
+      this.unlock(key.toString())
       const found = this.find(key.toString())
       return found.stamp === stamp && isThere === (found.value !== undefined)
     })
-    for (const { key, value } of isSame ? writes : []) {
+    const isLost = isSame && this.lossChance > 0 && this.random.chance(this.lossChance)
+    for (const [i, { key, value }] of (isSame ? writes : []).entries()) {
       const expiryMs = value?.ttlMs && Math.floor(this.ports.clock.wallMs()) + value.ttlMs
-      this.change(key.toString(), value ? { ...value, ...(expiryMs && { expiryMs }) } : undefined)
+      const next = value ? { ...value, ...(expiryMs && { expiryMs }) } : undefined
+      const change = () => this.change(key.toString(), next, writes.length)
+      if (isLost && i > 0) this.locks.set(key.toString(), change)
+      else change()
     }
     await this.travel()
+    if (isLost)
+      throw new CassioError('CASSIO_CONNECTION', 'the node is lost', { applied: 'unknown' })
     return isSame
   }
 
@@ -135,7 +169,7 @@ export class MemoryStore implements SqlStore {
     await this.paused
     while (this.isCutOff) await sleep(this.ports.timers, 100)
     const nowMs = clock.monotonicMs()
-    const cells = watcher.queue.filter(({ dueMs }) => dueMs <= nowMs + 0.01).map(({ cell }) => cell)
+    const due = watcher.queue.filter(({ dueMs }) => dueMs <= nowMs + 0.01)
     watcher.queue = watcher.queue.filter(({ dueMs }) => dueMs > nowMs + 0.01)
     const signal = watcher.hasGap ? 'gap' : undefined
     watcher.hasGap = false
@@ -143,10 +177,18 @@ export class MemoryStore implements SqlStore {
     const provenMs = Math.max(nowMs - 1_000, watcher.hurriedMs ?? Number.NEGATIVE_INFINITY)
     const currentMs = Math.min(provenMs, ...watcher.queue.map(({ sentMs }) => sentMs - 1))
     const time = { wallMs: clock.wallMs(), sinceMs: nowMs }
-    return { cells: Buffer.concat(cells), signal, currentMs, time }
+    const parents = due.map(({ parent }) => parent)
+    return { cells: Buffer.concat(due.map(({ cell }) => cell)), parents, signal, currentMs, time }
   }
 
-  private change(name: string, value: StoredValue | undefined): void {
+  private unlock(name: string): void {
+    this.locks.get(name)?.()
+    this.locks.delete(name)
+  }
+
+  /** @param count How many keys the commit has. 0 for a write that is not atomic. */
+  private change(name: string, value: StoredValue | undefined, count = 0): void {
+    const parent = count > 0 ? this.find(name).stamp : ''
     const stamp = Buffer.alloc(16)
     this.counter += 1
     const tag = Buffer.from(this.counter.toString(16).padStart(16, '0'), 'hex')
@@ -154,14 +196,19 @@ export class MemoryStore implements SqlStore {
     this.keys.set(name, { stamp: stamp.toString('hex'), value })
     const cell = this.cellOf(name)
     const sentMs = this.ports.clock.monotonicMs()
+    const [oldest] = this.watchers
     for (const watcher of this.watchers) {
       if (!cellKey(cell, 0).toString().startsWith(watcher.prefix)) continue
       watcher.hasGap ||= this.isCutOff
       if (this.isCutOff) continue
-      const ownMs = sentMs + this.random.unit() * this.delayMs * 4
+      const lagMs = watcher === oldest ? this.lagMs : 0
+      const ownMs = sentMs + lagMs + this.random.unit() * this.delayMs * 4
       const dueMs = Math.max(ownMs, watcher.lastDueMs.get(name) ?? 0)
       watcher.lastDueMs.set(name, dueMs)
-      watcher.queue.push({ cell, sentMs, dueMs })
+      const skipped = watcher.queue.findLast((each) => `${cellKey(each.cell, 0)}` === name)
+      const skips = skipped && count > 0 && this.skips(name, count)
+      if (skips) watcher.queue = watcher.queue.filter((each) => each !== skipped)
+      watcher.queue.push({ cell, parent, sentMs: skips ? skipped.sentMs : sentMs, dueMs })
       watcher.rest.wake()
     }
   }

@@ -181,7 +181,9 @@ describe('sql: changes of a schema', () => {
       await world.sleep(100)
       // The one scan finds the rows to delete.
       expect(world.store.calls.scan).toBe(1)
-      expect(events).toMatchObject({ users: [{ type: 'keys' }], apps: [{ type: 'error' }] })
+      expect(events.users).toMatchObject([{ type: 'keys' }])
+      // The delete of the table's row may overtake the schema, which is another key.
+      expect(events.apps!.at(-1)).toMatchObject({ type: 'error' })
     }))
 
   test('sql: a new column: SELECT * gets its rows again, or keeps its columns if it asks for that', () =>

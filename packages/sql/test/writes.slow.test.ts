@@ -1,5 +1,4 @@
 import { deepTest } from '../../../test/tiers'
-import { HOLD_MS, HoldBack } from '../src/view/hold-back'
 import { failure, inWorld } from './world'
 
 const many = (count: number) =>
@@ -119,18 +118,6 @@ describe('sql: writes', () => {
       await world.sleep(5_000)
       expect([...counts]).toEqual([0, 20])
     }))
-
-  test('sql: a watch lags: 2,000 rows of incomplete writes are held back, but no more', () => {
-    const holdBack = new HoldBack()
-    const add = (name: string) => {
-      const mark = { writeId: name, count: 2, replaced: '' }
-      holdBack.add({ name, stamp: undefined, value: undefined, fields: undefined, mark }, '', 0)
-    }
-    for (let i = 0; i < 2_000; i += 1) add(`row-${i}`)
-    expect(holdBack.take(HOLD_MS, 0)).toHaveLength(0)
-    add('one more')
-    expect(holdBack.take(HOLD_MS, 0)).toHaveLength(2_001)
-  })
 
   test('sql: after: another view shows inserts, deletes and large writes at once', () =>
     inWorld(async (world) => {

@@ -2,6 +2,7 @@ import { CassioClient } from '@cassiopeia/client'
 import { KeyedRandom, sleep } from '@cassiopeia/env'
 import { startCluster } from '@cassiopeia/server'
 import { sqlite, type ViewEngine } from '@cassiopeia/sql'
+import { untilHalfCommitted } from '../../../packages/server/test/services/sql/support'
 import { byTier } from '../../tiers'
 import type { Checker, Scenario } from './scenario'
 
@@ -38,6 +39,11 @@ export async function runClusterWorld<Checks extends Checker>(
       await last()
       cluster.heal()
     },
+    // A node is lost when one key of its transaction has the new value.
+    async () => {
+      const one = await untilHalfCommitted(cluster)
+      await restart([one], last())
+    },
     // The view misses changes that no node remembers: a gap.
     async (one: number) => {
       cluster.partition([[HOSTS[one % 2]!], nodes])
@@ -67,17 +73,21 @@ export async function runClusterWorld<Checks extends Checker>(
     const judge = scenario.checkerOf(views, random)
     await judge.subscribe()
     let isWriting = true
+    let isCalm = true
     const writing = Array.from({ length: WRITERS }, async (_, writer) => {
       while (isWriting) {
         await judge.write(writer)
-        await sleep(timers, random.below(judge.isCalm ? 50 : 600))
+        await sleep(timers, random.below(isCalm ? 50 : 600))
       }
     })
     await sleep(timers, CALM_MS)
-    judge.isCalm = false
+    isCalm = false
     if (scenario.changesSchemaInCluster) writing.push(judge.changeSchema())
     for (let i = 0; i < harms.length; i += 1) {
       await harms[(seed + i) % harms.length]!(random.below(nodes.length))
+      const filled = await open(`filled${i}`)
+      judge.checkFilled(filled)
+      filled.close()
       await sleep(timers, random.below(byTier(1_500, 3_000)))
     }
     isWriting = false

@@ -10,7 +10,6 @@ export class Judge implements Checker {
   readonly faults: string[] = []
   acknowledged = 0
   totalsChecked = 0
-  isCalm = true
   /** The increments of each column: those that were acknowledged, and those that may have been. */
   private readonly counted = { a: { sure: 0, unsure: 0 }, b: { sure: 0, unsure: 0 } }
   private readonly replays: Replay[][] = []
@@ -27,9 +26,13 @@ export class Judge implements Checker {
       for (const [i, query] of QUERIES.entries()) await view.subscribe(query, replays[i]!.listener)
       // The last query is updated with each batch of the view, so this sees each of its states.
       await view.subscribe(QUERIES.at(-1)!, () => {
-        if (this.isCalm) this.checkTotal(replays.at(-1)!.rows.map(([, balance]) => balance))
+        this.checkTotal(replays.at(-1)!.rows.map(([, balance]) => balance))
       })
     }
+  }
+
+  checkFilled(view: ViewEngine): void {
+    this.checkTotal(view.queryNow({ sql: 'SELECT balance FROM accounts' }).rows.flat())
   }
 
   /** Makes one write. Each view increments its own column of the same row. */
@@ -79,7 +82,7 @@ export class Judge implements Checker {
         if (got !== expected) this.faults.push(`${sql} has ${got}, but a new scan ${expected}`)
       }
     }
-    this.checkTotal(rowsOf(fresh, 'SELECT balance FROM accounts').flat())
+    this.checkFilled(fresh)
     for (const [column, { sure, unsure }] of Object.entries(this.counted)) {
       const value = Number(rowsOf(fresh, `SELECT ${column} FROM counters`)[0]![0])
       if (value >= sure && value <= sure + unsure) continue

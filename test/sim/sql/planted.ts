@@ -1,8 +1,10 @@
+import { MirrorCore } from '../../../packages/mirror/src/mirror-core'
 import { LiveQuery } from '../../../packages/sql/src/live/live-query'
 import { Statements } from '../../../packages/sql/src/statements/statements'
 import { Addition } from '../../../packages/sql/src/unique/adding'
 import { Duplicates } from '../../../packages/sql/src/unique/duplicates'
 import { ownKindOf } from '../../../packages/sql/src/unique/own-keys'
+import { Barriers } from '../../../packages/sql/src/view/barriers'
 import { HoldBack } from '../../../packages/sql/src/view/hold-back'
 import { ViewManager } from '../../../packages/sql/src/view-manager'
 import { Writer } from '../../../packages/sql/src/writes/writer'
@@ -73,6 +75,17 @@ export const SQL_BUGS: Bugs = [
       around(HoldBack, 'blockedBy', (_, { held }, blocked) => {
         return new Set(held.filter(({ write }: Inside) => blocked.has(write)))
       }),
+  ],
+  [
+    'a barrier does not wait for locks',
+    /the total/,
+    () => around(Barriers, 'awaitLocks', async () => {}),
+  ],
+  ['a skip does not freeze the view', /the total/, () => around(HoldBack, 'onSkip', () => {})],
+  [
+    'a skip before a write of one row goes unnoticed',
+    /the total/,
+    () => around(MirrorCore, 'checkParent', () => {}),
   ],
   [
     'a query does not wait for `after`',

@@ -17,9 +17,10 @@ export interface Scenario<Checks extends Checker> {
 
 export interface Checker {
   readonly faults: string[]
-  /** While this is set, each view must show the rows of a write together at all times. */
-  isCalm: boolean
+  /** From now on, each view must show the rows of a write together at all times. */
   subscribe(): Promise<void>
+  /** Checks a view that has just been filled while writes go on. */
+  checkFilled(view: ViewEngine): void
   /** Makes one write. */
   write(writer: number): Promise<void>
   /** Called once, while writes go on. */

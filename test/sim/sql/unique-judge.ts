@@ -22,12 +22,11 @@ const WRITES_PER_VALUE = 3
  * - `names`: writers insert the same values. Each is acknowledged once, and its row stays.
  * - `late` gets its UNIQUE meanwhile. Whether or not that succeeds, no acknowledged row is lost.
  * - `tallies`: upserts on a unique expression lose no increment.
- * - `seats`: rows swap their values and hand them on. No row ever vanishes from a calm view.
+ * - `seats`: rows swap their values and hand them on. No row ever vanishes from a view.
  * - `tickets`: no number is used twice, although rows are deleted.
  */
 export class UniqueJudge implements Checker {
   readonly faults: string[] = []
-  isCalm = true
   acknowledged = 0
   violations = 0
   /** What became of the UNIQUE on `late`. */
@@ -51,9 +50,13 @@ export class UniqueJudge implements Checker {
       this.replays.push(replay)
       await view.subscribe({ sql: SEATED }, (event) => {
         replay.listener(event)
-        if (this.isCalm) this.checkGuests(replay.rows)
+        this.checkGuests(replay.rows)
       })
     }
+  }
+
+  checkFilled(view: ViewEngine): void {
+    this.checkGuests(view.queryNow({ sql: SEATED }).rows)
   }
 
   async write(writer: number): Promise<void> {

@@ -50,6 +50,9 @@ export function transfer(random: KeyedRandom): SqlStatement[] {
   const from = random.below(ACCOUNTS)
   const to = (from + 1 + random.below(ACCOUNTS - 1)) % ACCOUNTS
   const add = 'ON CONFLICT DO UPDATE SET balance = balance + excluded.balance'
+  // A write of one row has no mark, but carries on what an earlier write has done to that row.
+  if (random.chance(0.25))
+    return [query('UPDATE accounts SET balance = balance WHERE id = ?', from)]
   if (random.chance(0.3)) {
     return [
       query(`INSERT INTO accounts SELECT ?, balance FROM accounts WHERE id = ? ${add}`, to, from),

@@ -27,6 +27,7 @@ export function clusterSource(
   scans: ScanCaller,
   prefix: Buffer,
   given: WatchConsistency | undefined,
+  needsParents = false,
 ): MirrorSource {
   const { session } = caller
   let consistency = given
@@ -36,6 +37,7 @@ export function clusterSource(
     timeoutMs: SILENCE_MS,
     waitMs: WAIT_MS,
     needsFreshness: true,
+    needsParents,
   }
 
   async function* scan(signal: AbortSignal): AsyncGenerator<Buffer> {
@@ -78,9 +80,10 @@ export function clusterSource(
         async next(): Promise<SourceEvent> {
           requests ??= await begin(signal)
           const { answer, madeMs, currentMs } = await requests.next()
-          const { cells, marks, gap, wallMs } = answer
+          const { cells, marks, parents, gap, wallMs } = answer
           const time = wallMs === undefined ? undefined : { wallMs, sinceMs: madeMs }
-          return { cells, marks, signal: gap === undefined ? undefined : 'gap', currentMs, time }
+          const event = { cells, marks, parents, currentMs, time }
+          return gap === undefined ? event : { ...event, signal: 'gap' }
         },
       }
     },

@@ -1,5 +1,6 @@
 import {
   errorFromWire,
+  type PackedScanPage,
   type SqlEvent,
   type SqlParameters,
   type SqlQueryAnswer,
@@ -202,7 +203,10 @@ function clientSqlStore({ caller, scans, atomic }: ViewCallers): SqlStore {
   return {
     // A view that writes must follow the home datacenters (QUORUM), because unique indexes rely on
     // the view being up to date.
-    source: (prefix) => clusterSource(caller, scans, prefix, 'QUORUM'),
+    source: (prefix) => clusterSource(caller, scans, prefix, 'QUORUM', true),
+    async awaitLocks(params) {
+      return ((await scans.call('scan', params, {})) as PackedScanPage).next ?? undefined
+    },
     async read(key, timeoutMs) {
       const { stamp, found } = await atomic.find(key, within(timeoutMs))
       return { stamp: stamp!, value: found }

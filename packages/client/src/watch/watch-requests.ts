@@ -30,6 +30,8 @@ export interface WatchSettings {
   readonly waitMs: number
   /** Whether to prefer nodes that say how far the watch is behind. Older releases do not say it. */
   readonly needsFreshness?: boolean
+  /** See `WatchParams`. */
+  readonly needsParents?: boolean
   /** Whether a request waits up to `timeoutMs` for new credentials when the login has ended. */
   readonly awaitsLogin?: boolean
   /** Called once per request if the login ends. With this callback, the request waits for ever. */
@@ -154,7 +156,7 @@ export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
 
   private async poll(target: PoolNode): Promise<TimedAnswer<Answer>> {
     const { id, cursor, answered, signal, caller } = this
-    const { filter, level, waitMs, needsFreshness } = this.terms
+    const { filter, level, waitMs, needsFreshness, needsParents } = this.terms
     const params: WatchParams<typeof filter> = {
       id,
       filter,
@@ -162,6 +164,7 @@ export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
       waitMs,
       ...(cursor && { place: cursor }),
       ...(level !== 'QUORUM' && { level }),
+      ...(needsParents && { needsParents }),
     }
     const options = { timeoutMs: waitMs + GRACE_MS, signal }
     const sentAtMs = caller.session.ports.clock.monotonicMs()

@@ -485,6 +485,11 @@ export interface ScanParams extends KeyBounds {
   readonly omitsLarge?: boolean
   /** Asks for a `PackedScanPage`. Nodes that do not know it answer with a `ScanPage`. */
   readonly packed?: boolean
+  /**
+   * Asks for no cells. Instead, the node waits until the transactions that have locked the page's
+   * keys have unlocked them. `keysOnly` must be false. Nodes up to 0.5.0 ignore this field.
+   */
+  readonly awaitsLocks?: boolean
 }
 
 /** Where a scan continues. In a scan in key order, `partition` is 0. */

@@ -58,6 +58,8 @@ export interface WatchParams<Filter = WatchFilter> {
   /** The `number` of the last answer that the client has received; 0 for none. */
   readonly answered: number
   readonly waitMs: number
+  /** Asks for `WatchAnswer.parents`. Nodes up to 0.5.0 ignore it. */
+  readonly needsParents?: boolean
 }
 
 export interface WatchAnswer {
@@ -72,6 +74,8 @@ export interface WatchAnswer {
   readonly cells: Buffer
   /** One byte per cell: `ChangeMark.valueless` if the value was overwritten before being sent. */
   readonly marks: Buffer
+  /** For each cell, the stamp of the version that its atomic operation found. Empty if unknown. */
+  readonly parents?: readonly string[]
   /**
    * The watch has reported every write acknowledged more than this many ms before this answer was
    * made, except for those lost in a `gap`. Absent if unknown, as with nodes of earlier releases.

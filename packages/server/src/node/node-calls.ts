@@ -46,7 +46,7 @@ import { answerPlain } from '../replication/coordinator/plain-operations'
 import { Scanner } from '../replication/coordinator/scans/scanner'
 import { serveCall } from '../replication/paxos/compat/serial-calls'
 import { serveTogether } from '../replication/paxos/compat/served-batches'
-import { readDecided } from '../replication/paxos/read-decided'
+import { readDecided, readUnlocked } from '../replication/paxos/read-decided'
 import type { SerialService } from '../replication/paxos/serial-service'
 import { PAST_PEERS } from '../replication/paxos/steps/past-call'
 import type { RepairService } from '../replication/repair/repair-service'
@@ -136,7 +136,8 @@ export class NodeCalls {
     serial.steps.catchUp = (epoch) => parts.membership.reach(epoch, CATCH_UP_MS)
     this.maps = new MapCall(parts)
     this.explainer = new Explainer(store, calls, repair, node)
-    const decided = (key: Buffer, deadlineMs: number) => readDecided(serial, key, deadlineMs)
+    const decided = (key: Buffer, deadlineMs: number, awaitsLock = false) =>
+      (awaitsLock ? readUnlocked : readDecided)(serial, key, deadlineMs)
     const keeper = () => node.coordinator.shared.local.replaced
     this.scanner = new Scanner(store, calls, node, decided, node.transport, keeper)
   }

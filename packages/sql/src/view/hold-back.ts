@@ -15,28 +15,29 @@ export interface RowVersion {
 
 interface Write {
   readonly id: string
+  /** The number of its first version. */
+  readonly number: number
   /** How many of the write's rows have not arrived yet. */
   missing: number
-  /** Whether one of the write's rows has replaced a version that the watch never delivered. */
+  /** When its latest row arrived. */
+  lastMs: number
+  /** In a local view: whether one of its rows has replaced a version that never arrived. */
   hasSkipped: boolean
-  /** Whether the write has stopped waiting: it timed out, or some of its rows are released. */
-  isUnblocked: boolean
+  /** Whether no more rows are awaited: a barrier has passed, or some rows are released. */
+  isEnded: boolean
 }
 
 interface Held {
   readonly version: RowVersion
   readonly write: Write | undefined
-  readonly sinceMs: number
+  /** How many versions were added before it. */
+  readonly number: number
 }
 
-/** How long a write waits for rows that a current watch has not reported. */
-export const HOLD_MS = 500
-/** A lag of the watch counts up to this time. */
-const HOLD_MS_MAX = 10_000
-/** With more held versions, a lag does not count, because each `take` goes through all of them. */
-const LAGGING_VERSIONS_MAX = 2_000
 /** How many writes are remembered after their first rows were released, for their late rows. */
 const RELEASED_MAX = 20_000
+/** The memory that a held version takes besides its key, its value and the value's fields. */
+const HELD_BYTES = 200
 
 /**
  * Holds back the rows of a write until all have arrived, and then releases them, so that they
@@ -46,25 +47,60 @@ const RELEASED_MAX = 20_000
  * and (3) while another row of its write waits. Without rule 2, a later write could show a row that
  * includes the effect of an earlier write whose other rows are still hidden.
  *
- * A watch may skip a version of a key, so the write of that version never completes. The key's next
- * write reveals the skip: its `WriteMark.replaced` is a stamp that never arrived. But that does not
- * say which write is incomplete. So both writes wait for `HOLD_MS`, which gives their other rows
- * time to arrive. If the watch lags, as when a node fails, they also wait until it is current up
- * to their arrival.
+ * Counting is not always enough. A *barrier* (`barriers.ts`) then proves that each write which had
+ * a row here when the barrier began is complete: all its keys have arrived in its version or a
+ * later one.
+ *
+ * 4. A row may not come: its write's node was lost before it unlocked that key, or the view may not
+ *    read the key. A barrier ends the wait of rule 1. Time alone never does.
+ * 5. The mirror may *skip* a version, as in a gap. The key's next version then stands for a write
+ *    whose other rows are unknown. So the view *freezes*: nothing is released until a barrier has
+ *    passed without a new skip. Those rows have arrived by then, so everything that has arrived is
+ *    released in one step, as soon as rules 1 to 3 allow that.
+ *
+ * A *local* view follows a datacenter outside the home, which gets only the last of a busy key's
+ * versions, and no locks. Its barrier is merely a pause, so it cannot keep rule 5. A skip holds
+ * back only the write that reveals it.
+ *
+ * Rejected: marks that list the write's keys. The list of a skipped version would be lost with it.
  */
 export class HoldBack {
   /** The first `releasedCount` versions that were added have all been released. */
   releasedCount = 0
   addedCount = 0
-  private held: (Held & { readonly number: number })[] = []
+  skips = 0
+  /** An estimate of the memory that the held versions take. */
+  bytes = 0
+  /** The first `cutCount` versions must be released in one step. Infinity until a barrier. */
+  private cutCount = 0
+  private held: Held[] = []
   private readonly waiting = new Map<string, Write>()
   private readonly released = new Map<string, Write>()
   /** The stamp of the last held version of each key. */
   private stamps = new Map<string, StampText>()
 
-  /** When the oldest held version arrived. Infinity if none is held. */
-  get sinceMs(): number {
-    return this.held[0]?.sinceMs ?? Number.POSITIVE_INFINITY
+  constructor(private readonly isLocal: boolean) {}
+
+  get isFrozen(): boolean {
+    return this.releasedCount < this.cutCount
+  }
+
+  /** Whether no barrier has passed since the last skip. */
+  get needsBarrier(): boolean {
+    return this.cutCount === Number.POSITIVE_INFINITY
+  }
+
+  /**
+   * Returns the earliest time since which an incomplete write has got no row. Infinity if there is
+   * no such write.
+   * @param count Only writes with a row among this many first versions are considered.
+   */
+  stalledMs(count = this.addedCount): number {
+    let sinceMs = Number.POSITIVE_INFINITY
+    for (const write of this.waiting.values()) {
+      if (write.number < count && isIncomplete(write)) sinceMs = Math.min(sinceMs, write.lastMs)
+    }
+    return sinceMs
   }
 
   /** Whether all rows of a write have been released. */
@@ -80,31 +116,50 @@ export class HoldBack {
     const write = mark && this.writeOf(mark)
     if (write !== undefined) {
       write.missing -= 1
-      write.hasSkipped ||= mark!.replaced > (this.stamps.get(name) ?? shown ?? '')
+      write.lastMs = nowMs
+      if (mark!.replaced > (this.stamps.get(name) ?? shown ?? '')) {
+        write.hasSkipped = this.isLocal
+        this.onSkip()
+      }
     }
     if (stamp !== undefined) this.stamps.set(name, stamp)
-    this.held.push({ version, write, sinceMs: nowMs, number: this.addedCount })
+    this.held.push({ version, write, number: this.addedCount })
     this.addedCount += 1
+    this.bytes += bytesOf(version)
+  }
+
+  onSkip(): void {
+    if (this.isLocal) return
+    this.skips += 1
+    this.cutCount = Number.POSITIVE_INFINITY
   }
 
   /**
-   * Releases and returns the versions that may become visible now, in order of arrival.
-   * @param currentMs The watch has reported all writes that were acknowledged before this time.
+   * Call it when a barrier has passed, and `skips` has not changed since it began.
+   * @param count `addedCount` when the barrier began.
    */
-  take(nowMs: number, currentMs: number): RowVersion[] {
-    // Writes that wait for each other arrived at about the same time, so time them out together.
-    const lagMs = this.held.length > LAGGING_VERSIONS_MAX ? 0 : nowMs - currentMs
-    const reachedMs = nowMs - Math.max(HOLD_MS / 2, Math.min(lagMs, HOLD_MS_MAX))
-    const isDue = reachedMs >= this.sinceMs + HOLD_MS / 2
-    const overdueMs = isDue ? reachedMs : Number.NEGATIVE_INFINITY
-    const blocked = new Set<Write>()
-    for (const { write, sinceMs } of this.held) {
-      if (write === undefined) continue
-      if (sinceMs <= overdueMs) write.isUnblocked = true
-      if (!write.isUnblocked && (write.missing > 0 || write.hasSkipped)) blocked.add(write)
-    }
-    const kept = this.blockedBy(blocked)
+  onBarrier(count: number): void {
+    for (const write of this.waiting.values()) write.isEnded ||= write.number < count
+    if (this.needsBarrier) this.cutCount = this.addedCount
+  }
+
+  /** Releases and returns the versions that may become visible now, in order of arrival. */
+  take(): RowVersion[] {
+    if (this.needsBarrier) return []
+    const kept = this.blockedBy(new Set([...this.waiting.values()].filter(isIncomplete)))
+    for (const { number } of kept) if (number < this.cutCount) return []
+    return this.takeExcept(kept)
+  }
+
+  /** Releases everything. The view must not be shown before a barrier that begins afterwards. */
+  takeAll(): RowVersion[] {
+    invariant(this.needsBarrier, 'a barrier follows the release of incomplete writes')
+    return this.takeExcept(new Set())
+  }
+
+  private takeExcept(kept: ReadonlySet<Held>): RowVersion[] {
     const free = this.held.filter((each) => !kept.has(each))
+    if (free.length === 0) return []
     this.held = this.held.filter((each) => kept.has(each))
     const releasedCount = this.held[0]?.number ?? this.addedCount
     invariant(releasedCount >= this.releasedCount, 'a released version is not held again')
@@ -113,7 +168,10 @@ export class HoldBack {
     for (const { version } of this.held) {
       if (version.stamp !== undefined) this.stamps.set(version.name, version.stamp)
     }
-    for (const { write } of free) if (write !== undefined) this.markReleased(write)
+    for (const { version, write } of free) {
+      this.bytes -= bytesOf(version)
+      if (write !== undefined) this.markReleased(write)
+    }
     return free.map(({ version }) => version)
   }
 
@@ -128,7 +186,7 @@ export class HoldBack {
         if (!names.has(version.name) && !(write !== undefined && blocked.has(write))) continue
         kept.add(each)
         names.add(version.name)
-        if (write !== undefined && !write.isUnblocked) blocked.add(write)
+        if (write !== undefined) blocked.add(write)
       }
     }
     return kept
@@ -137,7 +195,8 @@ export class HoldBack {
   private writeOf({ writeId: id, count }: WriteMark): Write {
     let write = this.waiting.get(id) ?? this.released.get(id)
     if (write === undefined) {
-      write = { id, missing: count, hasSkipped: false, isUnblocked: false }
+      const number = this.addedCount
+      write = { id, number, missing: count, lastMs: 0, hasSkipped: false, isEnded: false }
       this.waiting.set(id, write)
     }
     return write
@@ -145,10 +204,18 @@ export class HoldBack {
 
   private markReleased(write: Write): void {
     if (!this.waiting.delete(write.id)) return
-    write.isUnblocked = true
+    write.isEnded = true
     this.released.set(write.id, write)
     if (this.released.size > RELEASED_MAX) forgetOlderHalf(this.released)
   }
+}
+
+function isIncomplete({ isEnded, missing, hasSkipped }: Write): boolean {
+  return !isEnded && (missing > 0 || hasSkipped)
+}
+
+function bytesOf({ name, value }: RowVersion): number {
+  return HELD_BYTES + name.length + 2 * (value?.bytes.length ?? 0)
 }
 
 /** Evicts half at a time, because each new iterator of a Map scans its deleted slots again. */

@@ -1,4 +1,3 @@
-import type { Timer } from '@cassiopeia/env'
 import {
   MIRROR_DEFAULTS,
   MirrorDriver,
@@ -19,6 +18,7 @@ import {
   type StoredValue,
   stampMs,
   stampText,
+  stampTextMs,
   type ValueKind,
 } from '@cassiopeia/protocol'
 import type { Database } from '../database'
@@ -28,7 +28,8 @@ import type { SqlPorts, SqlStore } from '../ports'
 import { fieldsOf, SCHEMA_KEY, SQL_PREFIX, tableIn, writeMarkIn } from '../rows'
 import { EMPTY_SCHEMA, type Schema } from '../schema/schema'
 import { decodeSchema } from '../schema/stored-schema'
-import { HOLD_MS, HoldBack, type RowVersion } from './hold-back'
+import { Barriers } from './barriers'
+import { HoldBack, type RowVersion } from './hold-back'
 import { KeyTable } from './key-table'
 import { type OversizedTables, tooLarge } from './oversized'
 import { type RowChange, Tables } from './tables'
@@ -54,8 +55,15 @@ export interface ViewOwner {
   onProblem(error: Error): void
 }
 
+/**
+ * A version that a mark names as replaced cannot have been skipped without a gap if it is older
+ * than this. Such a mark is a copy, as in an import.
+ */
+const SKIPPED_MS_MAX = 60_000
 /** During the initial load, a row older than this does not wait for the other rows of its write. */
 const SETTLED_MS = 5_000
+/** The view is filled again if its held rows exceed this size, and a quarter of `bytesMax`. */
+const HELD_BYTES_MAX = 16 * 1024 * 1024
 /** Memory use is measured again after this many bytes have arrived. */
 const MEASURE_BYTES = 32 * 1024
 const KEY_TABLES_MAX = 32
@@ -73,7 +81,7 @@ const OVERSIZED_MAX = 16
 export class View implements MirrorSink {
   readonly db: Database
   readonly tables: Tables
-  readonly holdBack = new HoldBack()
+  readonly holdBack: HoldBack
   /** The tables over existing keys, by prefix. */
   readonly keyTables = new Map<string, KeyTable>()
   /** How complete and current the database is. It lags the mirror while rows are held back. */
@@ -86,16 +94,23 @@ export class View implements MirrorSink {
   /** The size of the database, as last measured. */
   databaseBytes = 0
   private readonly driver: MirrorDriver
+  private readonly barriers: Barriers
   /** A mirror state that becomes `state` once `holdBack` has released `count` versions. */
   private next: { readonly state: MirrorState; readonly count: number } | undefined
   private mirrorState = this.state
-  private timer: Timer | undefined
   private unmeasuredBytes = 0
 
   constructor(private readonly owner: ViewOwner) {
     const { store, ports, oversized } = owner
     this.db = owner.openDatabase()
     this.tables = new Tables(this.db)
+    this.holdBack = new HoldBack(store.isLocal === true)
+    this.barriers = new Barriers(this.holdBack, owner, {
+      currentMs: () => this.mirrorState.currentMs,
+      catchUp: () => this.catchUp(),
+      release: () => this.release(),
+      fail: (error) => this.close(error),
+    })
     const source = oversized.measuring(store.source(Buffer.from(SQL_PREFIX)), () => this.outdate())
     this.driver = new MirrorDriver(source, this, ports, {
       bytesMax: Number.POSITIVE_INFINITY,
@@ -103,7 +118,7 @@ export class View implements MirrorSink {
       accepts: (key) => oversized.accepts(key),
       onProblem: (error) => owner.onProblem(error),
       onEnd: () => {
-        this.timer?.cancel()
+        this.barriers.close()
         for (const table of this.keyTables.values()) table.close(this.error)
         owner.onProgress()
       },
@@ -145,8 +160,12 @@ export class View implements MirrorSink {
     const kind = cellKind(cell, 0) as ValueKind
     const value = { kind, bytes: Buffer.from(cellValue(cell, 0)), expiryMs: cellExpiryMs(cell, 0) }
     const fields = fieldsOf(value)
-    const ageMs = (this.driver.wallMs ?? Number.POSITIVE_INFINITY) - stampMs(cell, CELL_STAMP_AT)
-    const mark = this.mirrorState.isComplete || ageMs < SETTLED_MS ? writeMarkIn(fields) : undefined
+    const wallMs = this.driver.wallMs ?? Number.POSITIVE_INFINITY
+    const isSettled = wallMs - stampMs(cell, CELL_STAMP_AT) >= SETTLED_MS
+    let mark = isSettled && !this.mirrorState.isComplete ? undefined : writeMarkIn(fields)
+    if (mark?.replaced && wallMs - stampTextMs(mark.replaced) > SKIPPED_MS_MAX) {
+      mark = { ...mark, replaced: '' }
+    }
     this.unmeasuredBytes += cell.length
     this.add({ name, stamp: stampText(cell, CELL_STAMP_AT), value, fields, mark })
   }
@@ -154,6 +173,10 @@ export class View implements MirrorSink {
   remove(name: string, removal: Removal): void {
     const stamp = removal.stamp === undefined ? undefined : stampText(parseStamp(removal.stamp), 0)
     this.add({ name, stamp, value: undefined, fields: undefined, mark: undefined })
+  }
+
+  onSkip(): void {
+    this.holdBack.onSkip()
   }
 
   flush(state: MirrorState): void {
@@ -208,10 +231,13 @@ export class View implements MirrorSink {
   private release(): void {
     const { holdBack, owner } = this
     const changes: RowChange[] = []
-    const versions = holdBack.take(this.nowMs(), this.mirrorState.currentMs)
+    // No query sees a view that is being filled, so its rows need not wait for the first barrier.
+    const isFilling = !this.state.isComplete && holdBack.needsBarrier && !this.barriers.isScanning
+    const versions = isFilling ? holdBack.takeAll() : holdBack.take()
     const schema = versions.findLast(({ name }) => name === SCHEMA_KEY)
     if (schema !== undefined) this.changeSchema(schema)
-    if (this.db.isBroken) this.outdate()
+    const heldBytesMax = Math.max(HELD_BYTES_MAX, owner.limits.bytesMax / 4)
+    if (this.db.isBroken || holdBack.bytes > heldBytesMax) this.outdate()
     if (this.error !== undefined) return
     if (versions.length > 0) {
       const changesOf = (table: string) => (owner.isFollowed(table) ? changes : undefined)
@@ -226,8 +252,8 @@ export class View implements MirrorSink {
     if (this.unmeasuredBytes >= MEASURE_BYTES) this.checkMemory()
     if (this.error !== undefined) return
     this.dropKeyTables(this.nowMs() - KEY_TABLE_IDLE_MS)
-    this.advance()
-    this.armTimer()
+    if (!holdBack.isFrozen) this.advance()
+    this.barriers.check()
     if (changes.length > 0) owner.onChanges(changes)
     owner.onProgress()
   }
@@ -241,21 +267,6 @@ export class View implements MirrorSink {
     }
     if (addedCount === releasedCount) this.state = this.mirrorState
     else this.next ??= { state: this.mirrorState, count: addedCount }
-  }
-
-  private armTimer(): void {
-    const heldMs = this.nowMs() - this.holdBack.sinceMs
-    if (this.timer !== undefined || heldMs < 0) return
-    const stepMs = HOLD_MS / 2
-    this.timer = this.owner.ports.timers.after(Math.max(1, stepMs - (heldMs % stepMs)), () => {
-      this.timer = undefined
-      try {
-        this.release()
-        if (this.nowMs() >= this.holdBack.sinceMs + stepMs) this.catchUp()
-      } catch (error) {
-        this.close(error as Error)
-      }
-    })
   }
 
   private changeSchema({ stamp, value }: RowVersion): void {

@@ -35,6 +35,15 @@ export async function readDecided(
   return cellOf(key, found as KeyState)
 }
 
+/** Like `readDecided`, but waits for a transaction's lock, and ends an abandoned one. */
+export async function readUnlocked(
+  serial: Pick<SerialService, 'read'>,
+  key: Buffer,
+  deadlineMs: number,
+): Promise<Buffer> {
+  return cellOf(key, await serial.read(key, deadlineMs))
+}
+
 function cellOf(key: Buffer, { value, changed }: KeyState): Buffer {
   const bytes = value?.bytes ?? NOTHING
   const cell = Buffer.allocUnsafe(cellBytes(key.length, bytes.length))

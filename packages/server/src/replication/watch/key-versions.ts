@@ -71,6 +71,8 @@ export interface Change {
   /** The cell as users see it, without the record of atomic operations. */
   readonly cell: Buffer
   readonly isValueless: boolean
+  /** The version that the change's round built on, if known. */
+  readonly parent?: StampText | undefined
 }
 
 /** An entry of a replica's journal. */
@@ -89,8 +91,6 @@ export interface ReplicaChange extends Change {
   readonly isHolder: boolean
   /** The stamp under which the replica stored the cell. If undefined, rule 1 does not count it. */
   readonly ballot: StampText | undefined
-  /** The version that the change's round built on, if known. */
-  readonly parent: StampText | undefined
 }
 
 /** The replicas of a key that acknowledge writes at the watch's consistency level. */

@@ -64,14 +64,15 @@ export class Reporter {
       let bytes = 0
       let latest: ReadonlySet<Change> | undefined
       for (const change of changes) {
-        const { cell, isValueless } = change
+        const { cell, isValueless, parent } = change
         const isHeader = isHeaderCell(cell, 0)
         const known = isHeader ? omittedCell(cell) : cell
         const isComplete = isHeader ? this.ports.isTooLarge(cellValue(cell, 0)) : !isValueless
         if (!isComplete) latest ??= latestOfEachKey(changes)
         const isRead = !isComplete && this.mustRead(cell) && (!isHeader || latest!.has(change))
         const whole = isRead ? await this.readVersion(cell) : undefined
-        events.push({ type: 'change', cell: whole ?? known, isOverwritten: !isComplete && !whole })
+        const isOverwritten = !isComplete && !whole
+        events.push({ type: 'change', cell: whole ?? known, isOverwritten, parent })
         bytes += known.length
         // A large value is passed on alone.
         if (!isRead && bytes < this.batchBytes) continue

@@ -1,5 +1,5 @@
 import type { Sleeper } from '@cassiopeia/env'
-import { cellSize, invariant } from '@cassiopeia/protocol'
+import { cellSize, invariant, type StampText } from '@cassiopeia/protocol'
 import type { WatchCursor } from './cursor'
 
 export type WatchEvent =
@@ -9,6 +9,8 @@ export type WatchEvent =
       readonly cell: Buffer
       /** The value was overwritten before it could be read. */
       readonly isOverwritten: boolean
+      /** The stamp of the version that an atomic change has replaced, if known. */
+      readonly parent?: StampText | undefined
     }
   /** A *gap*: changes may be missing at this point. */
   | { readonly type: 'gap'; readonly reason: string }

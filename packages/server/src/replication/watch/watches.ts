@@ -240,14 +240,14 @@ export class Watches {
   }
 
   private async answerFor(params: WatchParams, filter: KeyFilter): Promise<WatchAnswer> {
-    const { id, place: cursor, answered, waitMs } = params
+    const { id, answered, waitMs } = params
     const session = this.sessions.get(id)
     const level = ConsistencyLevel[params.level ?? 'QUORUM']
     const name = feedName({ filter, level })
     const number = session?.name === name ? session.number : Number.NaN
     const lost = answered === number - 1 ? session?.last : undefined
     if (session === undefined || (answered !== number && lost === undefined)) {
-      return this.begin(id, filter, level, cursor)
+      return this.begin(params, filter, level)
     }
     const askedMs = this.ports.nowMs()
     session.askedMs = askedMs
@@ -259,7 +259,7 @@ export class Watches {
     const batch = watcher.take(this.answerBytesMax)
     session.askedMs = this.ports.nowMs()
     session.number += 1
-    const last = this.answerOf(batch, session.number)
+    const last = this.answerOf(batch, session.number, params)
     session.last = this.kept(last, watcher)
     const { hurry } = session
     const isReached = hurry !== undefined && watcher.currentMs >= hurry.cameMs
@@ -282,17 +282,17 @@ export class Watches {
   }
 
   private async begin(
-    id: string,
+    params: WatchParams,
     filter: KeyFilter,
     level: WatchLevel,
-    cursor: string | undefined,
   ): Promise<WatchAnswer> {
+    const { id, place: cursor } = params
     const beganMs = this.ports.nowMs()
     this.sessions.get(id)?.watcher.close()
     this.sessions.delete(id)
     const from = cursor === undefined ? undefined : decodeCursor(cursor)
     const watcher = await this.open(filter, { from, level })
-    const last = this.answerOf(watcher.take(this.answerBytesMax), 1)
+    const last = this.answerOf(watcher.take(this.answerBytesMax), 1, params)
     const askedMs = this.ports.nowMs()
     const rest = new Sleeper(this.ports.timers)
     // Another call with this id may have begun meanwhile.
@@ -416,7 +416,11 @@ export class Watches {
     if (this.shared.get(name) === feed) this.shared.delete(name)
   }
 
-  private answerOf({ events, cursor }: WatchBatch, number: number): WatchAnswer {
+  private answerOf(
+    { events, cursor }: WatchBatch,
+    number: number,
+    params: WatchParams,
+  ): WatchAnswer {
     const changes = events.flatMap((event) => (event.type === 'change' ? [event] : []))
     const gap = events.find((event) => event.type === 'gap')
     return {
@@ -427,6 +431,7 @@ export class Watches {
       marks: Buffer.from(
         changes.map(({ isOverwritten }) => (isOverwritten ? ChangeMark.valueless : 0)),
       ),
+      ...(params.needsParents === true && { parents: changes.map(({ parent }) => parent ?? '') }),
     }
   }
 }

@@ -21,7 +21,7 @@ const WAIT_MS = 1_000
 /** The limit for one batch of changes. The mirror applies it without yielding to requests. */
 const BATCH_BYTES_MAX = 256 * 1024
 const PAGE_CELLS = 1_000
-const PAGE_MS = 5_000
+export const PAGE_MS = 5_000
 
 /** The data source of a mirror (a self-updating copy of keys) in a node. It checks no login. */
 export function nodeSource(
@@ -80,6 +80,7 @@ export function nodeSource(
     return {
       cells: Buffer.concat(changes.map(({ cell }) => cell)),
       marks: Buffer.from(marks),
+      parents: changes.map(({ parent }) => parent ?? ''),
       signal: changes.length < events.length ? 'gap' : undefined,
       currentMs: watcher.currentMs,
       time: { sinceMs: time.refresh(), wallMs: watches.freshnessOf(watcher).wallMs },

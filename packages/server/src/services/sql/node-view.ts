@@ -3,6 +3,7 @@ import {
   CassioError,
   errorFromWire,
   errorToWire,
+  isLocalLevel,
   type TransactionParams,
 } from '@cassiopeia/protocol'
 import type { Login } from '../../cluster/access/login'
@@ -120,6 +121,7 @@ export class NodeView {
       sqlite: readSqliteBinary(),
       bytesMax: node.settings.sqlBytesMax,
       seed: random.bytes(16).toString('hex'),
+      isLocal: isLocalLevel(level),
     }
     this.worker = workers.start(sqlEntry)
     const running = this.worker.run(job, {

@@ -1,6 +1,8 @@
 import type { SourceWatch } from '@cassiopeia/mirror'
 import {
   isLocalLevel,
+  type ScanCursor,
+  type ScanParams,
   SQL_KEY_PREFIX,
   type TransactionAnswer,
   type TransactionParams,
@@ -8,7 +10,7 @@ import {
 import type { FoundKey } from '@cassiopeia/sql'
 import type { WatchLevel } from '../../replication/watch/watched-replicas'
 import type { NodeContext } from '../keys/node-context'
-import { nodeSource } from '../keys/node-source'
+import { nodeSource, PAGE_MS } from '../keys/node-source'
 import type { StoreCall } from './thread/messages'
 
 /** Reads and writes the cluster's keys for the thread of a SQL view. It checks no login. */
@@ -31,6 +33,7 @@ export class StoreCalls {
     if (call.do === 'get') return this.source(call.key).reads!.get(call.key, NEVER_ABORTED)
     if (call.do === 'require') return this.node.features.require(call.level, call.feature)
     if (call.do === 'read') return this.read(call.key, call.timeoutMs)
+    if (call.do === 'await-locks') return this.awaitLocks(call.params)
     return call.do === 'scan'
       ? this.page(call.cursor, call.prefix)
       : this.next(call.cursor, call.prefix)
@@ -75,6 +78,11 @@ export class StoreCalls {
     const get = () => keyService.perform(key, { do: 'get' }, deadlineMs)
     const { stamp = '', found } = await collections.answer(key, get, deadlineMs)
     return { stamp, value: found }
+  }
+
+  private async awaitLocks(params: ScanParams): Promise<ScanCursor | undefined> {
+    const { node } = this
+    return (await node.scan(params, node.transport.time.refresh() + PAGE_MS, node.access.own)).next
   }
 
   private end(cursor: number): void {

@@ -131,6 +131,8 @@ describe('sql: through the SDK', () => {
       const keyed = new Reader(client.sql.subscribe(ALL, [], { key: 'id' }))
       const plain = new Reader(client.sql.subscribe(ALL))
       const other = await clientOf(cluster, 1)
+      // With its view filled, the other node writes before the subscriptions have moved.
+      await cluster.run(other.sql.query(ALL))
       await cluster.advance(1_000)
       cluster.pause(0)
       const changes = ['DELETE FROM items WHERE id = 1', "UPDATE items SET name = 'b' WHERE id = 2"]

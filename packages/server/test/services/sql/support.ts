@@ -4,7 +4,9 @@ import type {
   SqlSubscription,
   SqlSubscriptionEvent,
 } from '@cassiopeia/client'
+import type { KeyWrite } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '../../../src'
+import { TwoPhaseCommit } from '../../../src/replication/transactions/two-phase-commit'
 import { WireClient } from '../../node/wire-client'
 import type { Headers } from '../../protocols/http/users-support'
 
@@ -69,3 +71,28 @@ export async function stream(
     lines: () => (wire.text.match(/^\{.*/gm) ?? []).map((each) => JSON.parse(each)),
   }
 }
+
+/**
+ * Stops the next transaction of several keys when its first key has the new value.
+ * @returns the index of its node, which the caller must kill.
+ */
+export function untilHalfCommitted(cluster: SimulatedCluster): Promise<number> {
+  const prototype = TwoPhaseCommit.prototype as unknown as Record<'apply', Apply>
+  const { apply } = prototype
+  return new Promise((resolve) => {
+    prototype.apply = async function (transaction, writes) {
+      if (writes.length < 2) return apply.call(this, transaction, writes)
+      prototype.apply = apply
+      await apply.call(this, transaction, writes.slice(0, 1))
+      const { nodeId } = this.slotParts
+      resolve(cluster.contactPoints.findIndex((_, i) => cluster.node(i).nodeId === nodeId))
+      await new Promise(() => {})
+    }
+  })
+}
+
+type Apply = (
+  this: { slotParts: { nodeId: string } },
+  transaction: string,
+  writes: KeyWrite[],
+) => Promise<void>

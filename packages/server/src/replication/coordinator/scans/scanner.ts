@@ -8,6 +8,7 @@ import {
   cellKey,
   cellWithoutValue,
   invariant,
+  isLocked,
   isScanned,
   KeyMap,
   type PackedPage,
@@ -150,7 +151,11 @@ export class Scanner {
     /** `view` is the node's newest, which may have changed since a page began. */
     private readonly ports: { nowMs(): number; wallMs(): number; readonly view?: ClusterView },
     /** Reads a key atomically: see `paxos/read-decided.ts`. */
-    private readonly readDecided: (key: Buffer, deadlineMs: number) => Promise<Buffer>,
+    private readonly readDecided: (
+      key: Buffer,
+      deadlineMs: number,
+      awaitsLock?: boolean,
+    ) => Promise<Buffer>,
     tuned: Pick<Ports, 'tuning'> = {},
     private readonly keeper?: () => WeakKeeper | undefined,
   ) {
@@ -316,6 +321,7 @@ export class Scanner {
         await confirmNext(view, ConsistencyLevel[scan.level], moving, this.calls, timeoutMs)
       }
       const { frontier, decided } = await this.decide(view, asked, pages, deadlineMs)
+      if (scan.awaitsLocks === true) return { next: frontier, isFull: false }
       const limits = { cells: scan.limit, bytes: this.pageBytes }
       const wallMs = this.ports.wallMs()
       const last = mergePages(pages, {
@@ -359,6 +365,7 @@ export class Scanner {
     const finishedMs = this.ports.wallMs() - ROUND_AGE_MS_MAX
     const open = findProposals(pages, frontier, PROPOSALS_MAX, (cell, at, replicas) => {
       if (!isScanned(cell, at, withHidden)) return true
+      if (scan.awaitsLocks === true && isLocked(cell, at)) return false
       // Pages in the order of keys do not say to which partition a cell belongs.
       const key = cellKey(cell, at)
       const partition = partitionOfKey(key, view.table.partitionBits)
@@ -390,7 +397,7 @@ export class Scanner {
     if (open.length === 0 && decided.size === 0) return { frontier }
     const reads = open.map(async ({ afterKey: key }) => {
       if (decided.has(key.toString('latin1'))) return
-      const cell = await this.readDecided(key, deadlineMs)
+      const cell = await this.readDecided(key, deadlineMs, scan.awaitsLocks === true)
       decided.set(key.toString('latin1'), scan.keysOnly ? cellWithoutValue(cell, 0) : cell)
     })
     await Promise.all(reads)

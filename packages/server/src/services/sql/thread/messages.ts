@@ -1,5 +1,11 @@
 import type { Timers } from '@cassiopeia/env'
-import { CassioError, errorToWire, type SqlAccess, type WireError } from '@cassiopeia/protocol'
+import {
+  CassioError,
+  errorToWire,
+  type ScanParams,
+  type SqlAccess,
+  type WireError,
+} from '@cassiopeia/protocol'
 
 /**
  * Messages between a node and the thread of its view, a SQLite copy of all SQL tables. Times are by
@@ -11,6 +17,8 @@ export interface ViewJob {
   readonly sqlite: Uint8Array
   readonly bytesMax: number
   readonly seed: string
+  /** Whether the view follows a datacenter outside the home. */
+  readonly isLocal: boolean
 }
 
 /** The encoding of answers and events: `PackedSql` for the SDK, or the JSON of HTTP. */
@@ -67,6 +75,7 @@ export type StoreCall =
   | { readonly do: 'get'; readonly key: Buffer }
   /** Reads a key atomically, with the stamp that a commit checks. */
   | { readonly do: 'read'; readonly key: Buffer; readonly timeoutMs: number }
+  | { readonly do: 'await-locks'; readonly params: ScanParams }
   /** Fails unless the cluster has this feature level. */
   | { readonly do: 'require'; readonly level: number; readonly feature: string }
   | {

@@ -2,6 +2,8 @@ import type { MirrorSource, SourceEvent } from '@cassiopeia/mirror'
 import {
   CassioError,
   errorFromWire,
+  type ScanCursor,
+  type ScanParams,
   type SqlAccess,
   type TransactionParams,
 } from '@cassiopeia/protocol'
@@ -23,7 +25,10 @@ export class RemoteStore implements SqlStore {
   private readonly waiting = new Map<number, Waiting>()
   private lastId = 0
 
-  constructor(private readonly send: (message: FromView) => void) {}
+  constructor(
+    private readonly send: (message: FromView) => void,
+    readonly isLocal: boolean,
+  ) {}
 
   source(prefix: Buffer): MirrorSource {
     const watch = (signal: AbortSignal) => {
@@ -42,6 +47,10 @@ export class RemoteStore implements SqlStore {
 
   read(key: Buffer, timeoutMs: number): Promise<FoundKey> {
     return this.call({ do: 'read', key, timeoutMs })
+  }
+
+  awaitLocks(params: ScanParams): Promise<ScanCursor | undefined> {
+    return this.call({ do: 'await-locks', params })
   }
 
   commit(params: TransactionParams, timeoutMs: number, access?: SqlAccess): Promise<boolean> {

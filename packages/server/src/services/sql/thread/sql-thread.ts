@@ -37,7 +37,7 @@ const BEYOND_DEADLINES_MS = 3_600_000
 
 class ViewThread {
   private readonly outbox: Outbox<FromView>
-  private readonly store = new RemoteStore((message) => this.send(message))
+  private readonly store: RemoteStore
   private engine: SqlEngine | undefined
   /** By request id. The value is undefined until the engine has returned the subscription. */
   private readonly subscriptions = new Map<number, SqlSubscription | undefined>()
@@ -49,6 +49,7 @@ class ViewThread {
     private readonly context: WorkerContext,
     private readonly end: () => void,
   ) {
+    this.store = new RemoteStore((message) => this.send(message), job.isLocal)
     this.outbox = new Outbox(context.timers, (messages) => context.progress(messages))
     this.send({ type: 'started' })
   }
