@@ -166,6 +166,26 @@ test.each([
   })
 })
 
+test.each([
+  ['a new key', ['SET', 'other', 'bob', 'NX']],
+  ['a delete', ['GETDEL', 'seat']],
+])(
+  'scan: only keys; %s has reached one replica, undecided: it is not shown',
+  async (_, command) => {
+    await withCluster({ seed: 'proposal' }, async (cluster) => {
+      await cluster.run((await connectClient(cluster)).set('seat', 'ann'))
+      const others = await Promise.all(NODES.map((node) => RespClient.dial(cluster, node)))
+      const redis = await RespClient.dial(cluster, 0)
+      loseNextAccepts()
+      redis.write(encodeRequest(command))
+      await cluster.advance(100)
+      const shown = []
+      for (const other of others) shown.push(await cluster.run(other.ask('KEYS', '*')))
+      expect(shown).toEqual([['seat'], ['seat'], ['seat']])
+    })
+  },
+)
+
 test('scan: a replica has missed many atomic writes: each key is returned once', async () => {
   await withCluster({ seed: 'missed' }, async (cluster) => {
     const client = await connectClient(cluster)

@@ -172,6 +172,34 @@ export function hasDisputedKey(
 }
 
 /**
+ * Whether a key's newest cell may be a Paxos proposal that creates or deletes the key. Cells without
+ * values do not say whether they are proposals, so this compares the pages. Pure.
+ * @param isConfirmed Called with a live cell, and the number of pages in which its key is live.
+ */
+export function hasUnconfirmedKey(
+  replicaPages: readonly PackedPage[],
+  wallMs: number,
+  isConfirmed: (cell: Buffer, at: number, replicas: number) => boolean,
+): boolean {
+  const frontier = frontierOf(replicaPages)
+  const cursors = replicaPages.map((each) => new PageCursor(each))
+  const merged = new SkippingMerge(cursors)
+  for (merged.skipTo(0, NO_KEY); !merged.ended; merged.advance()) {
+    const { buffer, at, partition } = merged
+    if (frontier !== undefined && isBeyond(buffer, at, partition, frontier)) break
+    const key = cellKey(buffer, at)
+    let live = 0
+    for (const each of cursors) {
+      if (each.ended || each.partition !== partition || isDead(each.buffer, each.at, wallMs))
+        continue
+      if (compareKeyOf(each.buffer, each.at, key) === 0) live += 1
+    }
+    if (isDead(buffer, at, wallMs) ? live > 0 : !isConfirmed(buffer, at, live)) return true
+  }
+  return false
+}
+
+/**
  * Returns the partitions whose replicas have sent different cells up to the frontier. Pure.
  * @param asked For each page, the partitions that it was asked for.
  */
