@@ -63,8 +63,7 @@ const READS_COMPARED_MAX = 1_000
  * 3. If a scan lacks a key of the mirror, or shows an older version, the scan may just have passed
  *    that key before it was written. So the key is read before it is removed or reverted.
  * 4. A scan shows no tombstones, so an old version from the watch could resurrect a deleted key. So
- *    if the version may predate the scan after the last gap, and the latest scan has not returned
- *    the key, the key is read.
+ *    if the version may predate the scan, and the scan has not returned the key, the key is read.
  * 5. A read may miss a write that is still on its way to a quorum, and the watch will not report
  *    that write again. So a read that contradicts a recent version is repeated after
  *    `IN_FLIGHT_MS`.
@@ -87,10 +86,10 @@ export class MirrorCore {
    * running. `hasOpenGap`: the watch had a gap since the start of the last scan that has finished.
    */
   private hasNewGap = true
-  hasOpenGap = true
+  private hasOpenGap = true
   private scan = { number: 0, startMs: NEVER, isRunning: false }
-  /** The start of the latest scan that a gap has caused, for rule 4. */
-  private gapScan = { startMs: NEVER, startWallMs: NEVER }
+  /** The start of the latest scan that could overtake the watch, for rule 4. */
+  private leadingScan = { startMs: NEVER, startWallMs: NEVER }
   /** Whether the watch reports how current it is. Nodes of older releases do not report that. */
   isDated = true
 
@@ -104,6 +103,14 @@ export class MirrorCore {
 
   get needsScan(): boolean {
     return this.hasNewGap
+  }
+
+  /**
+   * Whether a scan's pages must wait until the watch has passed them. Otherwise a periodic scan
+   * would skip versions of busy keys. Rule 4 is not needed for such a scan.
+   */
+  get scansBehindWatch(): boolean {
+    return this.sink.onSkip !== undefined && this.isDated && !this.hasOpenGap
   }
 
   get hasReads(): boolean {
@@ -173,7 +180,10 @@ export class MirrorCore {
     if (signal === 'gap') this.onGap()
     for (const [i, cell] of unpackCells(cells).entries()) {
       if (!this.accepts(cellKey(cell, 0))) continue
-      if (parents?.[i] && this.sink.onSkip) this.checkParent(cell, parents[i], nowMs)
+      if (this.sink.onSkip !== undefined) {
+        const isSkip = parents?.[i] && this.followsSkip(cell, parents[i], nowMs)
+        if (isSkip || this.arrivesExpired(cell, nowMs)) this.sink.onSkip()
+      }
       this.onChange(cell, ((marks?.[i] ?? 0) & ChangeMark.valueless) !== 0, nowMs)
     }
     this.watchedMs = Math.max(this.watchedMs, currentMs ?? NEVER)
@@ -182,8 +192,8 @@ export class MirrorCore {
   }
 
   beginScan(nowMs: number): void {
-    if (this.hasOpenGap || !this.isDated) {
-      this.gapScan = { startMs: nowMs, startWallMs: this.entries.wallMs(nowMs) }
+    if (!this.scansBehindWatch) {
+      this.leadingScan = { startMs: nowMs, startWallMs: this.entries.wallMs(nowMs) }
     }
     this.scan = { number: this.scan.number + 1, startMs: nowMs, isRunning: true }
     this.hasNewGap = false
@@ -248,7 +258,7 @@ export class MirrorCore {
     if (!isSettled) reads.set(name, { ...read, currentMs: sentMs, dueMs: settledMs, settledMs })
     if (entry === undefined || isTaken) return
     if (cell === undefined) {
-      this.onUnwatched()
+      this.sink.onSkip?.()
       entries.remove(name, MISSING)
       entries.remember(name, { stamp: entry.stamp, isDeleted: false, sinceMs: nowMs })
     } else if (isSettled) entries.put(name, cell, this.scan.number, nowMs)
@@ -305,25 +315,28 @@ export class MirrorCore {
     entries.put(name, cell, this.scan.number, nowMs)
   }
 
-  /** Tells the sink if a change from the watch has replaced a version that never arrived. */
-  private checkParent(cell: Buffer, parent: StampText, nowMs: number): void {
-    const { present, gone } = this.entries
+  /** Whether a change from the watch has replaced a version that never arrived. */
+  private followsSkip(cell: Buffer, parent: StampText, nowMs: number): boolean {
+    const { entries } = this
     const name = nameOf(cell)
-    const known = (present.get(name) ?? gone.get(name))?.stamp
-    const isUnknown = Buffer.from(parent, 'hex').toString('latin1') > (known ?? '')
-    // An old parent of a key without an entry is a delete that the mirror has forgotten.
-    const isOld = known === undefined && stampTextMs(parent) < this.entries.wallMs(nowMs) - GONE_MS
-    if (isUnknown && !isOld) this.sink.onSkip?.()
+    const entry = entries.present.get(name)
+    const known = (entry ?? entries.gone.get(name))?.stamp ?? ''
+    if (Buffer.from(parent, 'hex').toString('latin1') <= known) return false
+    // The parent may also be a delete that the scan could not show, or that has been forgotten.
+    const knownSinceMs = Math.max(this.leadingScan.startWallMs, entries.wallMs(nowMs) - GONE_MS)
+    return entry !== undefined || stampTextMs(parent) > knownSinceMs
   }
 
-  /** Call it before a change that a scan or a read has found. Undated mirrors live on those. */
-  private onUnwatched(): void {
-    if (this.isDated) this.sink.onSkip?.()
+  /** Whether a change removes a key by a new expiry that has passed. No sink gets its value. */
+  private arrivesExpired(cell: Buffer, nowMs: number): boolean {
+    const expiryMs = cellExpiryMs(cell, 0)
+    if (expiryMs === 0 || expiryMs > this.entries.wallMs(nowMs)) return false
+    return (this.entries.present.get(nameOf(cell))?.expiryMs ?? expiryMs) !== expiryMs
   }
 
   /** Whether this version from the watch may have been overwritten before the scan began. */
   private mayPrecedeScan(cell: Buffer, nowMs: number): boolean {
-    const { startMs, startWallMs } = this.gapScan
+    const { startMs, startWallMs } = this.leadingScan
     const hasPassed = this.isDated ? this.watchedMs >= startMs : nowMs > startMs + IN_FLIGHT_MS
     return !hasPassed || stampMs(cell, CELL_STAMP_AT) <= startWallMs
   }
@@ -338,7 +351,7 @@ export class MirrorCore {
       return true
     }
     if (entry === undefined ? this.isDeleted(name, stamp) : stamp < entry.stamp) return false
-    if (stamp > ((entry ?? entries.gone.get(name))?.stamp ?? '')) this.onUnwatched()
+    if (stamp > ((entry ?? entries.gone.get(name))?.stamp ?? '')) this.sink.onSkip?.()
     this.overtake(name)
     entries.put(name, cell, this.scan.number, nowMs)
     return true

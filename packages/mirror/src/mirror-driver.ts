@@ -112,6 +112,11 @@ export class MirrorDriver {
     return wallMs === NEVER ? undefined : Math.floor(wallMs)
   }
 
+  /** Whether the watch reports how current it is. Nodes before 0.2.0 do not. */
+  get isDated(): boolean {
+    return this.core.isDated
+  }
+
   get bytesMax(): number {
     return this.options.bytesMax
   }
@@ -281,15 +286,11 @@ export class MirrorDriver {
     await this.flush()
   }
 
-  /**
-   * Waits until the watch has passed what a periodic scan has just read, if the sink minds skipped
-   * versions. Otherwise a page could overtake the watch, and skip versions of a busy key.
-   */
+  /** Waits until the watch has passed what a scan has just read: see `scansBehindWatch`. */
   private async untilWatched(): Promise<void> {
     const { core, hurry } = this
     const sinceMs = this.nowMs()
-    const isNeeded = () => this.sink.onSkip !== undefined && core.isDated && !core.hasOpenGap
-    while (isNeeded() && hurry.reachedMs < sinceMs && this.error === undefined) {
+    while (core.scansBehindWatch && hurry.reachedMs < sinceMs && this.error === undefined) {
       if (hurry.wantedMs < sinceMs) this.catchUp()
       await this.sleepers.page.sleep(IDLE_MS)
     }

@@ -26,6 +26,37 @@ describe('sql: a view shows whole writes', () => {
       expect([...totals]).toEqual([0])
     }))
 
+  test('sql: a lost write is completed after the mark of its delete has expired: it appears whole', () =>
+    inWorld(async (world) => {
+      const [view, totals] = await observe(world)
+      await world.write(MOVE)
+      world.sql.close()
+      const { store } = world
+      const failing = jest.spyOn(store, 'awaitLocks').mockRejectedValue(new Error('unreachable'))
+      store.lossChance = 1
+      const statements = [
+        { sql: 'UPDATE users SET score = 0 WHERE id = 1' },
+        { sql: 'DELETE FROM users WHERE id = 2' },
+      ]
+      await failure(view.write({ statements }))
+      await world.sleep(61_000)
+      failing.mockRestore()
+      await world.sleep(5_000)
+      expect(await world.rows('SELECT score FROM users', [], view)).toEqual([[0]])
+      expect([...totals]).toEqual([0])
+    }))
+
+  test('sql: rows that were deleted before a view was filled return: no barrier is needed', () =>
+    inWorld(async (world) => {
+      await world.write(FILL)
+      for (const id of [1, 2]) await world.write(`DELETE FROM users WHERE id = ${id}`)
+      await world.open().ready()
+      world.store.barriers = 0
+      await world.write(FILL)
+      await world.sleep(1_000)
+      expect(world.store.barriers).toBe(0)
+    }))
+
   test('sql: busy rows during periodic scans: no barrier is needed', () =>
     inWorld(async (world) => {
       const [, totals] = await observe(world)

@@ -35,7 +35,9 @@ export function runModelWorld<Checks extends Checker>(
         store.lagMs = round % 3 === 2 ? random.below(500) : 0
         // A skip freezes the view, which would cover for the rarer skips of round 5.
         store.skips = (name, count) =>
-          round === 2 ? random.chance(0.5) : round === 5 && count === 1 && !name.includes('counters')
+          round === 2
+            ? random.chance(0.5)
+            : round === 5 && count === 1 && !name.includes('counters')
         const writing = Array.from({ length: WRITERS }, async (_, writer) => {
           for (let i = 0; i < WRITES_PER_ROUND; i += 1) await judge.write(writer)
         })

@@ -85,7 +85,7 @@ export const SQL_BUGS: Bugs = [
   [
     'a skip before a write of one row goes unnoticed',
     /the total/,
-    () => around(MirrorCore, 'checkParent', () => {}),
+    () => around(MirrorCore, 'followsSkip', () => false),
   ],
   [
     'a query does not wait for `after`',

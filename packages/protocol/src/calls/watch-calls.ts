@@ -74,7 +74,10 @@ export interface WatchAnswer {
   readonly cells: Buffer
   /** One byte per cell: `ChangeMark.valueless` if the value was overwritten before being sent. */
   readonly marks: Buffer
-  /** For each cell, the stamp of the version that its atomic operation found. Empty if unknown. */
+  /**
+   * For each cell, the stamp of the version that its atomic operation found. If that is unknown, it
+   * is empty, or the cell's own stamp if versions before the cell may be missing.
+   */
   readonly parents?: readonly string[]
   /**
    * The watch has reported every write acknowledged more than this many ms before this answer was

@@ -21,7 +21,7 @@ interface Write {
   missing: number
   /** When its latest row arrived. */
   lastMs: number
-  /** In a local view: whether one of its rows has replaced a version that never arrived. */
+  /** Whether one of its rows has replaced a version that never arrived. */
   hasSkipped: boolean
   /** Whether no more rows are awaited: a barrier has passed, or some rows are released. */
   isEnded: boolean
@@ -60,7 +60,7 @@ const HELD_BYTES = 200
  *
  * A *local* view follows a datacenter outside the home, which gets only the last of a busy key's
  * versions, and no locks. Its barrier is merely a pause, so it cannot keep rule 5. A skip holds
- * back only the write that reveals it.
+ * back only the write that reveals it. The same goes for a mirror that must scan to become current.
  *
  * Rejected: marks that list the write's keys. The list of a skipped version would be lost with it.
  */
@@ -79,7 +79,8 @@ export class HoldBack {
   /** The stamp of the last held version of each key. */
   private stamps = new Map<string, StampText>()
 
-  constructor(private readonly isLocal: boolean) {}
+  /** @param freezes Whether rule 5 applies. */
+  constructor(private readonly freezes: () => boolean) {}
 
   get isFrozen(): boolean {
     return this.releasedCount < this.cutCount
@@ -118,7 +119,7 @@ export class HoldBack {
       write.missing -= 1
       write.lastMs = nowMs
       if (mark!.replaced > (this.stamps.get(name) ?? shown ?? '')) {
-        write.hasSkipped = this.isLocal
+        write.hasSkipped = true
         this.onSkip()
       }
     }
@@ -129,7 +130,7 @@ export class HoldBack {
   }
 
   onSkip(): void {
-    if (this.isLocal) return
+    if (!this.freezes()) return
     this.skips += 1
     this.cutCount = Number.POSITIVE_INFINITY
   }

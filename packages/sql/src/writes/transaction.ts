@@ -25,7 +25,7 @@ export interface TouchedKey {
 
 /**
  * In a write of several keys, a deleted row keeps its `WriteMark` for this long, so that views can
- * show the write's rows together. A view that lags by more has had a gap in its watch anyway.
+ * show the write's rows together. If it arrives later, it counts as a skip (`hold-back.ts`).
  */
 const DELETED_MS = 60_000
 

@@ -23,6 +23,7 @@ export const PATIENCE_MS = 1_000
 export const PATIENCE_TRIPS = 16
 /** The most locked keys for which this node remembers how long operations have waited. */
 const NOTICED_MAX = 16_384
+const ABANDONED_MAX = 1_024
 const ATTEMPT_MS = 5_000
 const REST_MS = 100
 const OPTIONS = { mayRepeat: true, seesLocks: true } as const
@@ -55,6 +56,8 @@ interface Noticed {
  */
 export class KeyLocks {
   private readonly noticed = new BoundedMap<Noticed>({ entriesMax: NOTICED_MAX })
+  /** Transactions whose outcome this node has had to find out. Their other locks end at once. */
+  private readonly abandoned = new BoundedMap<true>({ entriesMax: ABANDONED_MAX })
   private closed = false
 
   constructor(private readonly parts: KeyLocksParts) {}
@@ -170,7 +173,9 @@ export class KeyLocks {
       this.noticed.setNewest(name, { transaction, sinceMs: nowMs, renewals: 0, isEnding: false })
       return
     }
-    if (known.isEnding || nowMs - known.sinceMs < this.parts.patienceMs()) return
+    const isDue =
+      this.abandoned.has(transaction) || nowMs - known.sinceMs >= this.parts.patienceMs()
+    if (known.isEnding || !isDue) return
     known.isEnding = true
     const end = () => {
       known.isEnding = false
@@ -210,12 +215,13 @@ export class KeyLocks {
       decodeTransactionRecord(await serial.read(recordKey, untilMs)),
       transaction,
     )
-    if (renewals > noticed.renewals) {
+    if (renewals > noticed.renewals && !this.abandoned.has(transaction)) {
       noticed.renewals = renewals
       noticed.sinceMs = time.refresh()
       return
     }
     const writes = await this.outcomeOf(transaction, recordKey, untilMs)
+    this.abandoned.setNewest(transaction, true)
     await this.unlock(key, transaction, writes?.find((write) => write.key.equals(key))?.value)
     this.noticed.delete(nameOf(key))
   }

@@ -1,4 +1,4 @@
-import { invariant, KeyMap, NO_STAMP, quorum, type StampText } from '@cassiopeia/protocol'
+import { invariant, KeyMap, momentOf, NO_STAMP, quorum, type StampText } from '@cassiopeia/protocol'
 
 /**
  * Decides which versions of one key a watch reports, and when. Pure.
@@ -71,7 +71,10 @@ export interface Change {
   /** The cell as users see it, without the record of atomic operations. */
   readonly cell: Buffer
   readonly isValueless: boolean
-  /** The version that the change's round built on, if known. */
+  /**
+   * The version that the change's round built on, if known. A reported change names itself instead
+   * if only a later round or a read has shown it, because versions before it may be missing.
+   */
   readonly parent?: StampText | undefined
 }
 
@@ -124,6 +127,8 @@ interface Version extends Change, Sighting {
   readonly absentMs: number
   isAtomic: boolean | undefined
   isProven: boolean
+  /** Whether the version was first seen in a later round, a hint or a read. */
+  isIndirect: boolean
   /** Enough replicas have answered a poll that was sent after the version arrived. */
   isPolled: boolean
   parent: StampText | undefined
@@ -214,7 +219,9 @@ export class KeyVersions {
   /** Adds a version that a read has returned. */
   addCurrent(change: ReplicaChange, age: number, nowMs: number): void {
     if (change.stamp <= this.lastReported) return
-    this.prove(this.find(change.stamp) ?? this.insert(change, age, nowMs))
+    const current = this.find(change.stamp) ?? this.insert(change, age, nowMs)
+    current.isIndirect = true
+    this.prove(current)
     for (const version of this.pending) version.isPolled ||= version.stamp <= change.stamp
   }
 
@@ -283,6 +290,7 @@ export class KeyVersions {
         if (first.stamp > lastProven || (first.stamp > witnessed && !first.isPolled)) break
         invariant(first.stamp > this.lastReported, 'a watch reports the versions of a key in order')
         this.lastReported = first.stamp
+        if (first.isIndirect) first.parent ??= first.stamp
         ready.push(first)
       }
       this.pending.shift()
@@ -344,7 +352,7 @@ export class KeyVersions {
   }
 
   private insert(change: ReplicaChange, age: number, cameMs: number): Version {
-    const { cell, isValueless, stamp, isAtomic } = change
+    const { cell, isValueless, stamp, isAtomic, isLate, ballot = stamp } = change
     const version: Version = {
       cell,
       isValueless,
@@ -354,6 +362,7 @@ export class KeyVersions {
       absentMs: this.journals.coveredMs(change.replica),
       isAtomic,
       isProven: false,
+      isIndirect: isAtomic === true && (isLate || momentOf(ballot) !== momentOf(stamp)),
       isPolled: false,
       parent: undefined,
       takers: new Map(),

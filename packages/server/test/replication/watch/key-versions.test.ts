@@ -15,6 +15,7 @@ class Key {
     lostMs: (id) => this.lostMs.get(id) ?? Number.NEGATIVE_INFINITY,
   })
   readonly ready: number[] = []
+  readonly parents: number[] = []
   readonly coveredMs = new Map<string, number>()
   readonly lostMs = new Map<string, number>()
   private nowMs = 0
@@ -63,7 +64,10 @@ class Key {
   }
 
   private take(): this {
-    for (const { cell } of this.versions.take(this.nowMs)) this.ready.push(Number(`${cell}`))
+    for (const { cell, parent } of this.versions.take(this.nowMs)) {
+      this.ready.push(Number(`${cell}`))
+      this.parents.push(Number(parent))
+    }
     return this
   }
 }
@@ -132,4 +136,12 @@ test('watch: 2,000 decided versions wait behind one without a verdict: all are r
   for (const number of numbers) key.show(`a${number}<${number - 1} c${number}<${number - 1}`)
   expect(key.outcome).toBe('waits')
   expect(key.poll('abc').ready).toEqual([2, ...numbers])
+})
+
+test.each([
+  ['its own round', 'a5<3 b5<3', 3],
+  ['a later round, and then its own', 'a5@7 b5<3 b5@7', 3],
+  ['only a later round: it names itself', 'a5@7 b5@7', 5],
+])('key versions: the parent of a version that is seen in %s', (_, entries, parent) => {
+  expect(new Key().show(entries).parents).toEqual([parent])
 })

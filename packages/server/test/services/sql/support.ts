@@ -76,7 +76,10 @@ export async function stream(
  * Stops the next transaction of several keys when its first key has the new value.
  * @returns the index of its node, which the caller must kill.
  */
-export function untilHalfCommitted(cluster: SimulatedCluster): Promise<number> {
+export function untilHalfCommitted(cluster: {
+  contactPoints: readonly string[]
+  node(index: number): { nodeId: string }
+}): Promise<number> {
   const prototype = TwoPhaseCommit.prototype as unknown as Record<'apply', Apply>
   const { apply } = prototype
   return new Promise((resolve) => {

@@ -45,3 +45,18 @@ describe.each([
       }),
   )
 })
+
+test('sql: a node is lost during a write of 500 rows: its locks are awaited once, not in turn', () =>
+  withCluster({ seed: 'whole writes', node: { partitionBits: 10 } }, async (cluster) => {
+    const connect = (name: string, node: number) =>
+      connectClient(cluster, { name, contactPoints: [cluster.contactPoints[node]!] })
+    const [writer, other] = [await connect('writer', 0), await connect('other', 2)]
+    await cluster.run(writer.sql.applySchema(SCHEMA))
+    await cluster.run(other.sql.query(TOTAL))
+    const halfway = untilHalfCommitted(cluster)
+    const ids = 'WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 500)'
+    writer.sql.write(`${ids} INSERT INTO wages SELECT i, 1 FROM n`).catch(() => {})
+    cluster.kill(await cluster.run(halfway))
+    await cluster.advance(2_500)
+    expect(await cluster.run(other.sql.query(TOTAL))).toEqual([{ n: 500, total: 500 }])
+  }))
