@@ -83,6 +83,21 @@ describe('sql: a view shows whole writes', () => {
       expect((await world.rows('SELECT score FROM users', [], view))[0]![0]).toBeGreaterThan(100)
     }))
 
+  test('sql: the rows of an old write are imported slowly: other writes go on', () =>
+    inWorld(async (world) => {
+      const mark = [Buffer.alloc(8, 1), 300, Buffer.alloc(0)]
+      const copy = async () => {
+        for (let id = 1; id <= 300; id += 1) {
+          world.store.set(`sql/users/${id}`, { id, name: 'a', '': mark })
+          await world.sleep(50)
+        }
+      }
+      void copy()
+      await world.sleep(100)
+      const statements = [{ sql: "INSERT INTO apps (id) VALUES ('a')" }]
+      expect(await failure(world.sql.write({ statements, timeoutMs: 2_000 }))).toBe('no error')
+    }))
+
   test('sql: much has changed during a gap: the view is filled again instead of holding it', () =>
     inWorld(
       async (world) => {

@@ -540,6 +540,8 @@ export interface PageParams extends KeyBounds {
   readonly packed?: boolean
   /** Includes the internal `HIDDEN_KEYS`, for a copy of whole partitions. Old nodes ignore it. */
   readonly withHidden?: boolean
+  /** With `keysOnly`: asks for `WAS_SERIAL_FLAG`. Releases up to 0.5.0 ignore it. */
+  readonly marksSerial?: boolean
   /** Asks for `PackedPage.settledKeys`. Releases up to 0.5.0 ignore it. */
   readonly settles?: boolean
   /**

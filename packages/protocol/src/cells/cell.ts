@@ -67,6 +67,11 @@ export const CellFlag = Object.freeze({
  * request.
  */
 export const ABSOLUTE_EXPIRY_FLAG = 8
+/**
+ * A cell flag that occurs only in a replica's page of keys (`PageParams.marksSerial`). It says that
+ * the stored cell has the flag `serial`, which a cell without its record cannot have.
+ */
+export const WAS_SERIAL_FLAG = 8
 const ALL_FLAGS =
   CellFlag.tombstone |
   CellFlag.expires |
@@ -75,7 +80,7 @@ const ALL_FLAGS =
   CellFlag.locked |
   CellFlag.absent
 /** The flags that only cells written by SERIAL operations have. */
-const SERIAL_FLAGS = CellFlag.serial | CellFlag.locked | CellFlag.absent
+const SERIAL_FLAGS = CellFlag.serial | CellFlag.locked | CellFlag.absent | WAS_SERIAL_FLAG
 
 export const ValueKind = Object.freeze({
   bytes: 0,
@@ -211,6 +216,10 @@ export function isTombstone(cell: Buffer, at: number): boolean {
   return (cell[at + FLAGS_AT]! & CellFlag.tombstone) !== 0
 }
 
+export function isOrWasSerial(cell: Buffer, at: number): boolean {
+  return (cell[at + FLAGS_AT]! & (CellFlag.serial | WAS_SERIAL_FLAG)) !== 0
+}
+
 export function isLocked(cell: Buffer, at: number): boolean {
   return (cell[at + FLAGS_AT]! & CellFlag.locked) !== 0
 }
@@ -299,7 +308,12 @@ export function setCellRecordBytes(cell: Buffer, at: number, bytes: number): voi
  * Checks the layout of an untrusted cell, which must fill `cell[at..end)` exactly.
  * @returns undefined if it is valid, otherwise what is wrong with it.
  */
-export function cellFault(cell: Buffer, at: number, end: number): string | undefined {
+export function cellFault(
+  cell: Buffer,
+  at: number,
+  end: number,
+  extraFlags = 0,
+): string | undefined {
   if (end - at < CELL_HEADER_BYTES) return 'cell is shorter than its header'
   if (cellSize(cell, at) !== end - at) return 'cell size does not match its message'
   const keyLength = cellKeyLength(cell, at)
@@ -308,7 +322,7 @@ export function cellFault(cell: Buffer, at: number, end: number): string | undef
   const valueBytes = end - at - CELL_HEADER_BYTES - keyLength - recordBytes
   if (keyLength === 0) return 'key is empty'
   if (valueBytes < 0) return 'key or SERIAL record is longer than the cell'
-  if ((flags & ~ALL_FLAGS) !== 0) return 'unknown cell flags'
+  if ((flags & ~(ALL_FLAGS | extraFlags)) !== 0) return 'unknown cell flags'
   if (cellKind(cell, at) > HEADER_KIND) return 'unknown kind of value'
   if ((flags & (CellFlag.tombstone | CellFlag.absent)) !== 0 && valueBytes > 0) {
     return 'tombstone carries a value'

@@ -1,5 +1,15 @@
 import { copyBytes, readUint32 } from '../common/bytes'
-import { becomeKeyOnly, CELL_HEADER_BYTES, cellFault, cellKeyLength, cellSize } from './cell'
+import {
+  becomeKeyOnly,
+  CELL_HEADER_BYTES,
+  cellFault,
+  cellFlags,
+  cellKeyLength,
+  cellSize,
+  isOrWasSerial,
+  setCellFlags,
+  WAS_SERIAL_FLAG,
+} from './cell'
 
 const BUFFER_BYTES_MIN = 4 * 1024
 /** The buffer gets a tenth more space than the average cell size suggests, as sizes vary. */
@@ -21,10 +31,12 @@ export class CellPacker {
    * @param countMax Roughly how many cells will come; 0 if unknown. With this hint the buffer is
    * allocated about twice instead of ten times.
    * @param bytesMax The most that all cells together will take, unless a single cell is larger.
+   * @param marksSerial Whether cells that lose their SERIAL record get `WAS_SERIAL_FLAG`.
    */
   constructor(
     private readonly countMax = 0,
     private readonly bytesMax = 0,
+    private readonly marksSerial = false,
   ) {}
 
   /** Adds a copy of the cell at `cell[at]`, without its value if `keyOnly` is set. */
@@ -34,6 +46,9 @@ export class CellPacker {
     if (from + size > this.buffer.length) this.grow(from + size)
     copyBytes(cell, at, at + size, this.buffer, from)
     if (keyOnly) becomeKeyOnly(this.buffer, from, size)
+    if (keyOnly && this.marksSerial && isOrWasSerial(cell, at)) {
+      setCellFlags(this.buffer, from, cellFlags(this.buffer, from) | WAS_SERIAL_FLAG)
+    }
     this.lastAt = from
     this.bytes = from + size
     this.count += 1
@@ -63,12 +78,12 @@ export function packedSize(cell: Buffer, at: number, keyOnly: boolean): number {
  * Checks untrusted bytes, which must be valid cells one after the other.
  * @returns undefined if they are, otherwise what is wrong.
  */
-export function packedCellsFault(cells: Buffer): string | undefined {
+export function packedCellsFault(cells: Buffer, extraFlags = 0): string | undefined {
   for (let at = 0; at < cells.length; ) {
     if (at + CELL_HEADER_BYTES > cells.length) return 'a cell is cut off'
     const end = at + readUint32(cells, at)
     if (end > cells.length) return 'a cell is cut off'
-    const fault = cellFault(cells, at, end)
+    const fault = cellFault(cells, at, end, extraFlags)
     if (fault !== undefined) return fault
     at = end
   }

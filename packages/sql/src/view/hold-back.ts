@@ -19,7 +19,8 @@ interface Write {
   readonly number: number
   /** How many of the write's rows have not arrived yet. */
   missing: number
-  /** When its latest row arrived. */
+  /** When its first and its latest row arrived. The latter is capped: see `PROGRESS_MS_MAX`. */
+  readonly firstMs: number
   lastMs: number
   /** Whether one of its rows has replaced a version that never arrived. */
   hasSkipped: boolean
@@ -36,6 +37,8 @@ interface Held {
 
 /** How many writes are remembered after their first rows were released, for their late rows. */
 const RELEASED_MAX = 20_000
+/** New rows put off a write's barrier for at most this long. An import's rows may trickle in. */
+const PROGRESS_MS_MAX = 750
 /** The memory that a held version takes besides its key, its value and the value's fields. */
 const HELD_BYTES = 200
 
@@ -114,10 +117,10 @@ export class HoldBack {
   /** @param shown The stamp of the key's last released version. */
   add(version: RowVersion, shown: StampText | undefined, nowMs: number): void {
     const { name, stamp, mark } = version
-    const write = mark && this.writeOf(mark)
+    const write = mark && this.writeOf(mark, nowMs)
     if (write !== undefined) {
       write.missing -= 1
-      write.lastMs = nowMs
+      write.lastMs = Math.min(nowMs, write.firstMs + PROGRESS_MS_MAX)
       if (mark!.replaced > (this.stamps.get(name) ?? shown ?? '')) {
         write.hasSkipped = true
         this.onSkip()
@@ -193,11 +196,19 @@ export class HoldBack {
     return kept
   }
 
-  private writeOf({ writeId: id, count }: WriteMark): Write {
+  private writeOf({ writeId: id, count }: WriteMark, firstMs: number): Write {
     let write = this.waiting.get(id) ?? this.released.get(id)
     if (write === undefined) {
       const number = this.addedCount
-      write = { id, number, missing: count, lastMs: 0, hasSkipped: false, isEnded: false }
+      write = {
+        id,
+        number,
+        missing: count,
+        firstMs,
+        lastMs: firstMs,
+        hasSkipped: false,
+        isEnded: false,
+      }
       this.waiting.set(id, write)
     }
     return write

@@ -20,7 +20,7 @@ const PRUNE_FACTOR = 2
  * shorter, but it still has every cell up to its last key. Pure.
  */
 export class LowestCells {
-  private cells = new CellPacker()
+  private cells: CellPacker
   private starts: number[] = []
   /** Cells with this key or a higher one are skipped. */
   private bound: Buffer | undefined
@@ -36,7 +36,10 @@ export class LowestCells {
     private readonly bytesMax: number,
     private readonly partitions: number,
     private readonly keysOnly: boolean,
-  ) {}
+    private readonly marksSerial = false,
+  ) {
+    this.cells = new CellPacker(0, 0, marksSerial)
+  }
 
   /** Begins the partition at `index`. */
   enter(index: number): void {
@@ -78,7 +81,7 @@ export class LowestCells {
     invariant(cells.count === this.starts.length, 'every kept cell has its offset')
     const all = cells.finish()
     const order = this.starts.sort((a, b) => compareCellKeys(all, a, all, b))
-    this.cells = new CellPacker()
+    this.cells = new CellPacker(0, 0, this.marksSerial)
     this.starts = []
     for (const at of order) {
       const { count, bytes } = this.cells

@@ -58,7 +58,7 @@ export async function readPage(
   bytesMax = PAGE_BYTES_MAX,
 ): Promise<PackedPage> {
   const { partitions, afterKey, limit, keysOnly } = params
-  const cells = new CellPacker(limit, bytesMax)
+  const cells = new CellPacker(limit, bytesMax, params.marksSerial)
   const ends: number[] = []
   let until: PackedPage['until']
   const wholeBytesMax = Math.min(params.wholeBytesMax ?? 0, WHOLE_BYTES_MAX)
@@ -107,7 +107,7 @@ export async function readPageByKey(
   const { lower, upper } = spanOf(params)
   const above = afterKey && Buffer.concat([afterKey, Buffer.alloc(1)])
   const isAbove = above !== undefined && (lower === undefined || Buffer.compare(above, lower) > 0)
-  const lowest = new LowestCells(limit, bytesMax, partitions.length, keysOnly)
+  const lowest = new LowestCells(limit, bytesMax, partitions.length, keysOnly, params.marksSerial)
   const except = hiddenFrom(params)
   const from = isAbove ? above : lower
   const range = { partitions, lower: from, upper, withoutValues: keysOnly, except }

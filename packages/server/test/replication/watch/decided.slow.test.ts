@@ -7,12 +7,16 @@ import {
   cellValue,
   isLocked,
   keyHash,
+  type PackedScanPage,
+  packedCellsFault,
+  unpackCells,
   ValueKind,
   WriteMode,
   writeCell,
 } from '@cassiopeia/protocol'
 import { byTier } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
+import { HintWriter as Hints } from '../../../src/replication/hints/hint-writer'
 import type { SerialReplica } from '../../../src/replication/paxos/acceptor/serial-replica'
 import { markStrength } from '../../../src/replication/replica/weak-writes'
 import type { WatchCursor } from '../../../src/replication/watch/cursor'
@@ -182,6 +186,36 @@ test.each([
       const shown = []
       for (const other of others) shown.push(await cluster.run(other.ask('KEYS', '*')))
       expect(shown).toEqual([['seat'], ['seat'], ['seat']])
+    })
+  },
+)
+
+test.each(['partition', 'key'] as const)(
+  'scan: only keys, by %s; one replica lacks a key, and another has its undecided delete: later reads agree',
+  async (order) => {
+    jest.spyOn(Hints.prototype, 'keep').mockImplementation((() => {}) as never)
+    await withCluster({ seed: 'p', node: { partitionBits: 10 } }, async (cluster) => {
+      const client = await connectClient(cluster, { contactPoints: [cluster.contactPoints[0]!] })
+      cluster.kill(1)
+      await cluster.advance(3_000)
+      await cluster.run(client.set('seat', 'ann'))
+      await cluster.run(cluster.restart(1))
+      await cluster.advance(1_500)
+      const redis = await RespClient.dial(cluster, 0)
+      loseNextAccepts()
+      redis.write(encodeRequest(['GETDEL', 'seat']))
+      await cluster.advance(100)
+      const { context } = cluster.node(1)
+      const scan = { partition: 0, limit: 10, level: 'QUORUM', keysOnly: true, packed: true }
+      const method = order === 'key' ? 'scan-by-key' : 'scan'
+      const page = context.call(method, scan, context.nowMs() + 5_000, context.access.own)
+      const { cells } = (await cluster.run(page)) as PackedScanPage
+      expect(packedCellsFault(cells)).toBeUndefined()
+      // The scan's read may decide the delete. Either way, its answer must outlast the replica.
+      cluster.kill(0)
+      await cluster.advance(3_000)
+      const later = await cluster.run((await RespClient.dial(cluster, 2)).ask('EXISTS', 'seat'))
+      expect(unpackCells(cells).length).toBe(later)
     })
   },
 )

@@ -6,6 +6,7 @@ import {
   compareKeyOf,
   compareStamps,
   isDead,
+  isOrWasSerial,
   isScanned,
   isSerial,
   KeyMap,
@@ -38,7 +39,7 @@ export interface MergeOptions {
   readonly isInternal?: boolean
   /** Whether tombstones and expired cells are wanted. */
   readonly withDead?: boolean
-  /** The replicas have sent values, but the client wants only keys. */
+  /** The client wants only keys. The replicas may have sent values, or `WAS_SERIAL_FLAG`. */
   readonly dropsValues?: boolean
   /**
    * By key (as latin1): the cell to return instead of the replicas' newest cell. It has entries for
@@ -109,7 +110,7 @@ export function findProposals(
   const merged = new SkippingMerge(cursors)
   for (merged.skipTo(0, NO_KEY); !merged.ended && found.length < countMax; merged.advance()) {
     const { buffer, at, partition } = merged
-    if (!isSerial(buffer, at)) continue
+    if (!isOrWasSerial(buffer, at)) continue
     if (frontier !== undefined && isBeyond(buffer, at, partition, frontier)) break
     const key = cellKey(buffer, at)
     let replicas = 0
@@ -172,34 +173,6 @@ export function hasDisputedKey(
 }
 
 /**
- * Whether a key's newest cell may be a Paxos proposal that creates or deletes the key. Cells without
- * values do not say whether they are proposals, so this compares the pages. Pure.
- * @param isConfirmed Called with a live cell, and the number of pages in which its key is live.
- */
-export function hasUnconfirmedKey(
-  replicaPages: readonly PackedPage[],
-  wallMs: number,
-  isConfirmed: (cell: Buffer, at: number, replicas: number) => boolean,
-): boolean {
-  const frontier = frontierOf(replicaPages)
-  const cursors = replicaPages.map((each) => new PageCursor(each))
-  const merged = new SkippingMerge(cursors)
-  for (merged.skipTo(0, NO_KEY); !merged.ended; merged.advance()) {
-    const { buffer, at, partition } = merged
-    if (frontier !== undefined && isBeyond(buffer, at, partition, frontier)) break
-    const key = cellKey(buffer, at)
-    let live = 0
-    for (const each of cursors) {
-      if (each.ended || each.partition !== partition || isDead(each.buffer, each.at, wallMs))
-        continue
-      if (compareKeyOf(each.buffer, each.at, key) === 0) live += 1
-    }
-    if (isDead(buffer, at, wallMs) ? live > 0 : !isConfirmed(buffer, at, live)) return true
-  }
-  return false
-}
-
-/**
  * Returns the partitions whose replicas have sent different cells up to the frontier. Pure.
  * @param asked For each page, the partitions that it was asked for.
  */
@@ -234,7 +207,7 @@ export function findDisputedPartitions(
 
 function hasSerialCell({ cells }: PackedPage): boolean {
   for (let at = 0; at < cells.length; at += cellSize(cells, at))
-    if (isSerial(cells, at)) return true
+    if (isOrWasSerial(cells, at)) return true
   return false
 }
 

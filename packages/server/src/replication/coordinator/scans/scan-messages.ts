@@ -12,6 +12,7 @@ import {
   packedCellsFault,
   type ScanParams,
   spanOf,
+  WAS_SERIAL_FLAG,
 } from '@cassiopeia/protocol'
 import { PAGE_CELLS_MAX } from '../../replica/page-reader'
 
@@ -52,7 +53,7 @@ function isPacked(page: Partial<PackedPage | PageResult> | null): page is Packed
   if (!((cells as unknown) instanceof Uint8Array && (ends as unknown) instanceof Uint8Array)) {
     return false
   }
-  return packedCellsFault(cells!) === undefined && areEnds(ends!, cells!)
+  return packedCellsFault(cells!, WAS_SERIAL_FLAG) === undefined && areEnds(ends!, cells!)
 }
 
 /** Whether each offset in `ends` is the end of a cell, and the last is the end of `cells`. */

@@ -24,7 +24,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
 import type { PeerCalls } from '../../../base/transport/peer-calls'
-import type { ClusterView, Row } from '../../../cluster/topology/cluster-view'
+import type { ClusterView } from '../../../cluster/topology/cluster-view'
 import {
   avoidsHome,
   isLinearizable,
@@ -51,7 +51,6 @@ import {
   findProposals,
   frontierOf,
   hasDisputedKey,
-  hasUnconfirmedKey,
   mergePages,
 } from './page-merge'
 import { parsePageAnswer, parseScanParams } from './scan-messages'
@@ -334,7 +333,7 @@ export class Scanner {
         withHidden: wantsHiddenKeys(scan),
         isInternal: scan.isInternal === true,
         withDead: scan.withDead,
-        dropsValues: asked !== scan,
+        dropsValues: scan.keysOnly,
         decided,
       })
       const end = { next: last ?? frontier, isFull: last !== undefined }
@@ -344,20 +343,10 @@ export class Scanner {
     }
   }
 
-  /**
-   * Whether a keys-only scan needs whole cells: to tell Paxos proposals from other changes, or to
-   * find writes that a round has missed.
-   */
+  /** Whether a keys-only scan needs whole cells, to find writes that a Paxos round has missed. */
   private needsRecords(view: ClusterView, scan: Scan, pages: readonly PackedPage[]): boolean {
-    const wallMs = this.ports.wallMs()
     const matters = (key: Buffer) => mayHideWrite(view, scan, key)
-    if (mayHideAny(view, scan) && hasDisputedKey(pages, wallMs, matters)) return true
-    if (pages.length < 2 || scan.level === 'ONE' || scan.level === 'LOCAL_ONE') return false
-    return hasUnconfirmedKey(pages, wallMs, (cell, at, replicas) => {
-      if (replicas === pages.length) return true
-      const row = view.rowOf(partitionOfKey(cellKey(cell, at), view.table.partitionBits))
-      return replicas >= quorum(row.factor) || ignoresProposals(row, scan)
-    })
+    return mayHideAny(view, scan) && hasDisputedKey(pages, this.ports.wallMs(), matters)
   }
 
   /**
@@ -382,7 +371,8 @@ export class Scanner {
       const partition = partitionOfKey(key, view.table.partitionBits)
       const row = view.rowOf(partition)
       const { factor, move } = row
-      if (ignoresProposals(row, scan)) return true
+      const level = ConsistencyLevel[scan.level]
+      if (isWeak(row, level) || avoidsHome(row, level)) return true
       // While a partition moves, Paxos also needs the replicas that it moves to, which a scan does
       // not ask. So a majority proves nothing until the cell is older than `ROUND_AGE_MS_MAX`.
       const isFinal = move === undefined || stampMs(cell, at + CELL_STAMP_AT) < finishedMs
@@ -477,12 +467,6 @@ function mayHideWrite(view: ClusterView, { level }: Scan, key: Buffer, mayBeWeak
   return view.marksWeakWrites && mayBeWeak && !isLinearizable(view, row, code)
 }
 
-/** Whether the scan's level is too weak to exclude Paxos proposals, or its replicas get none. */
-function ignoresProposals(row: Row, scan: Scan): boolean {
-  const level = ConsistencyLevel[scan.level]
-  return isWeak(row, level) || avoidsHome(row, level)
-}
-
 /** Spares the usual scans the search for such writes. */
 function mayHideAny(view: ClusterView, { level }: Scan): boolean {
   return view.hasDatacenters || mayExceedMajority(level)
@@ -522,6 +506,7 @@ function requestOf(
     limit: limitOf(partitions.length),
     keysOnly,
     packed: true,
+    ...(keysOnly && { marksSerial: true }),
     ...(scan.isInternal && { withHidden: true }),
     ...(!scan.isInternal &&
       view.marksWeakWrites &&
