@@ -155,7 +155,8 @@ describe.each([1, 3])('all ways to change a number, concurrently, nodes: %s', (n
     await cluster.simulation.runUntil(isWhole, 10_000)
     // One that reached too few replicas at first may be told early, and is made again after what came between.
     for (const values of told.values()) expect(values.at(-1)).toBe(Math.max(...values))
-    expect(told.get(ALONE)).toEqual(upTo(world.rounds))
+    // The third replica may store the first value, 0, after the watch has begun.
+    expect(told.get(ALONE)!.filter((value, i) => i + value > 0)).toEqual(upTo(world.rounds))
     await cluster.run(Promise.all([watch.return(), gathered]))
     await cluster.close()
   })
