@@ -443,12 +443,14 @@ function recentChangeIn(
   let round: Buffer | undefined
   if (isAtomic) {
     const ageMs = stampMs(cell, at + CELL_STAMP_AT) - stampMs(plain, CELL_STAMP_AT)
-    if (ageMs > RECENT_MS) return undefined
+    // A round that applies a plain write changes the key, however old that write's stamp is.
+    const version = stampText(plain, CELL_STAMP_AT)
+    const isChange = parent !== undefined && parent < version
+    if (ageMs > RECENT_MS && !isChange) return undefined
     const ballot = stampText(cell, at + CELL_STAMP_AT)
     // A Paxos round that rewrites an earlier version is marked as a late change, unless the round
     // names its own ballot as the parent: see `Step.parent`.
-    const isAgain =
-      parent !== ballot && momentOf(ballot) !== momentOf(stampText(plain, CELL_STAMP_AT))
+    const isAgain = !isChange && parent !== ballot && momentOf(ballot) !== momentOf(version)
     marks |= ChangeMark.atomic | (isAgain ? ChangeMark.late : 0)
     round = Buffer.allocUnsafe(ROUND_BYTES).fill(0)
     round.write(ballot + (parent ?? ballot), 'hex')

@@ -20,7 +20,8 @@ import { invariant, KeyMap, momentOf, NO_STAMP, quorum, type StampText } from '@
  *
  * 4. Its stamp lies between a proven version and that version's parent, or between a version and
  *    the ballot under which a majority has stored that version. Stamps rise from parent to child,
- *    and later rounds have stamps above that ballot, so no decided version lies there.
+ *    and later rounds have stamps above that ballot, so no decided version lies there. But a later
+ *    round may apply a plain write with such a stamp, so a version under a later ballot stays.
  * 5. An atomic read returns an older version. That read runs a round if necessary, after which the
  *    proposal can no longer win.
  *
@@ -200,8 +201,8 @@ export class KeyVersions {
     if (change.isHolder && stamp > (this.shown.get(replica) ?? NO_STAMP)) {
       this.shown.set(replica, stamp)
     }
-    if (stamp <= this.lastReported || (stamp > this.decided.stamp && stamp < this.decided.ballot))
-      return
+    const hasLost = stamp > this.decided.stamp && (ballot ?? stamp) < this.decided.ballot
+    if (stamp <= this.lastReported || hasLost) return
     const version = this.find(stamp) ?? this.insert(change, age, nowMs)
     // A round that changes nothing rewrites a plain version. That version stays plain.
     if (change.isDecided) version.isAtomic = false
@@ -325,8 +326,10 @@ export class KeyVersions {
     const { stamp } = version
     invariant(stamp > this.lastReported, 'a version that was reported gets no more votes')
     if (ballot > this.decided.ballot) this.decided = { stamp, ballot }
+    const isLater = (each: Version) =>
+      [...each.takers.keys(), each.stamp].some((taken = each.stamp) => taken >= ballot)
     this.pending = this.pending.filter(
-      (each) => each.isProven || each.stamp <= stamp || each.stamp >= ballot,
+      (each) => each.isProven || each.stamp <= stamp || isLater(each),
     )
     this.prove(version)
   }

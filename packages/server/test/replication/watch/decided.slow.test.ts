@@ -335,3 +335,32 @@ test.each<[string, string, (client: CassioClient) => Promise<unknown>]>([
     await cluster.run(client.disconnect())
   })
 })
+
+test.each([
+  ['seconds', 5_000],
+  ['a minute', 61_000],
+])(
+  'watch: a round applies a write whose timestamp is %s older than the watch: it is reported',
+  async (_, ageMs) => {
+    await withCluster(
+      { seed: 'timestamp', node: { partitionBits: 10, antiEntropy: false } },
+      async (cluster) => {
+        const client = await connectClient(cluster)
+        await cluster.run(client.set('seat', 'ann', { ifAbsent: true }))
+        await cluster.advance(100)
+        const timestamp = Math.floor(cluster.clientPorts('clock').clock.wallMs())
+        await cluster.advance(ageMs)
+        // A round that changes nothing stores the value again, under a later ballot.
+        const { serial } = partsOf(cluster, 0)
+        const deadlineMs = cluster.node(0).context.nowMs() + 5_000
+        await cluster.run(serial.run(Buffer.from('seat'), () => ({ result: 0 }), deadlineMs))
+        await cluster.advance(100)
+        const events = await follow(cluster, 0)
+        await cluster.run(client.set('seat', 'bob', { timestamp, consistency: 'ONE' }))
+        await cluster.advance(3_000)
+        expect(await cluster.run(client.get('seat'))).toBe('bob')
+        expect(events).toEqual(['seat=bob'])
+      },
+    )
+  },
+)

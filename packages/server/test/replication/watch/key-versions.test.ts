@@ -88,6 +88,12 @@ test.each<[string, string, (key: Key) => Key]>([
   ['a proposal on one replica', 'waits', (key) => key.show('a5<0').poll('abc')],
   ['a proposal on a majority', '5', (key) => key.show('a5<0 b5<0 c5<0')],
   ['one replica shows a proposal twice', 'waits', (key) => key.show('a5<0 a5<0')],
+  [
+    'a later round applies a write from below a ballot',
+    '5 6',
+    (key) => key.show('a5<0 a5@7 b5@7 a6@8 b6@8'),
+  ],
+  ['that round is seen first', '5 6', (key) => key.show('a5<0 a5@7 a6@8 b5@7 b6@8')],
   ['the loser is older', '6', (key) => key.show('a5<0 b6<0 c6<0')],
   ['the loser is newer', '5', (key) => key.show('a5<0 c6<0 a5@7 b5@7')],
   ['the loser is newer, and comes last', '5', (key) => key.show('a5<0 a5@7 b5@7 c6<0')],
