@@ -65,13 +65,13 @@ export class ReservedTime {
     this.entriesLeft -= 1
     try {
       entries.appendSync([encodeEntry(ms)])
+      await syncFile(entries)
     } catch (error) {
       // A part of the entry may be on disk. An entry after it would not be found, so the file is
       // not used any more.
       this.entriesLeft = 0
       throw error
     }
-    await syncFile(entries)
   }
 
   /** Stores the final reservation, which may be earlier than the last. Do not `extend` after it. */

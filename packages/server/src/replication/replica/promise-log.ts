@@ -205,7 +205,13 @@ export class PromiseLog {
     this.bytes += bytes
     this.highestWritten = highestOf(promises, this.highestWritten)
     if (!this.isSynced) return
-    await syncFile(file)
+    try {
+      await syncFile(file)
+    } catch (error) {
+      // The system may have dropped these records, and the hole would hide all later ones.
+      this.bytes = Number.POSITIVE_INFINITY
+      throw error
+    }
     watermarksOf(this.disk)?.note(this.path, watermarkOf(this.highestWritten, this.bytes))
   }
 

@@ -46,3 +46,20 @@ test('promise log: on Windows, the file is written anew: promises are kept', asy
   })
   expect([...found.all()].map(({ key }) => key.toString())).toEqual(['first'])
 })
+
+test('promise log: a sync fails, and later the power: the promises in between are kept', async () => {
+  const simulation = new Simulation({ seed: 1 })
+  const machine = simulation.process('node')
+  await simulation.run(async () => {
+    const log = await PromiseLog.open(machine.ports.disk, '/promises', new Promises(), true)
+    await log.keep(promiseAbout('first'))
+    machine.disk.faults.syncFailProbability = 1
+    await expect(log.keep(promiseAbout('x'.repeat(20_000)))).rejects.toThrow()
+    machine.disk.faults.clear()
+    await log.keep(promiseAbout('last'))
+  })
+  machine.powerCut()
+  const found = new Promises()
+  await simulation.run(() => PromiseLog.open(machine.restart().disk, '/promises', found, true))
+  expect([...found.all()].map(({ key }) => key.toString())).toContain('last')
+})
