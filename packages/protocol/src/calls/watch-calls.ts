@@ -75,8 +75,8 @@ export interface WatchAnswer {
   /** One byte per cell: `ChangeMark.valueless` if the value was overwritten before being sent. */
   readonly marks: Buffer
   /**
-   * For each cell, the stamp of the version that its atomic operation found. If that is unknown, it
-   * is empty, or the cell's own stamp if versions before the cell may be missing.
+   * One stamp per cell: the version that the cell's atomic operation has replaced. An unknown
+   * parent is an empty text. A cell names its own stamp if earlier versions may be missing.
    */
   readonly parents?: readonly string[]
   /**

@@ -19,7 +19,7 @@ export interface BarrierView {
 }
 
 /** A barrier begins when an incomplete write has got no row for this long. */
-export const STALL_MS = 250
+const STALL_MS = 250
 /** In steps 1 and 3, a local view waits at most this long for its mirror. */
 const LOCAL_LAG_MS_MAX = 5_000
 const RETRY_MS = 200
@@ -93,7 +93,7 @@ export class Barriers {
     this.isRunning = false
   }
 
-  /** @returns whether the barrier has passed. It ends early after a skip, or if no write needs it. */
+  /** @returns whether the barrier has passed. It ends early after a skip, or if not needed. */
   private async run(): Promise<boolean> {
     const { holdBack, owner } = this
     const { skips } = holdBack

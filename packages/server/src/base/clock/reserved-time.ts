@@ -67,8 +67,8 @@ export class ReservedTime {
       entries.appendSync([encodeEntry(ms)])
       await syncFile(entries)
     } catch (error) {
-      // A part of the entry may be on disk. An entry after it would not be found, so the file is
-      // not used any more.
+      // After a failed write or sync, only a part of the entry may be on disk. An entry after it
+      // would not be found, so the file is not used any more.
       this.entriesLeft = 0
       throw error
     }
