@@ -40,7 +40,10 @@ async function make(): Promise<Fixture> {
   return { nodes: NODES.map((node) => filesOf(cluster.machine(node))), timestamp }
 }
 
-async function startFrom(nodes: readonly FrozenFiles[]): Promise<SimulatedCluster> {
+async function startFrom(
+  nodes: readonly FrozenFiles[],
+  started = NODES,
+): Promise<SimulatedCluster> {
   const cluster = await start()
   for (const node of NODES) {
     cluster.kill(node)
@@ -48,7 +51,7 @@ async function startFrom(nodes: readonly FrozenFiles[]): Promise<SimulatedCluste
     putFiles(cluster.machine(node), nodes[node]!)
   }
   await cluster.advance(30_000)
-  await cluster.run(Promise.all(NODES.map((node) => cluster.restart(node))))
+  await cluster.run(Promise.all(started.map((node) => cluster.restart(node))))
   await cluster.advance(3_000)
   return cluster
 }
@@ -62,26 +65,33 @@ test('formats: a weak stamp, the record of an expired value and a claim keep the
   await cluster.run(client.disconnect())
 })
 
-/** Only the file `replaced` of node 2 has the write at ONE. */
-async function makeReplaced(): Promise<readonly FrozenFiles[]> {
-  await using cluster = await start()
-  const [redis, isolated] = [await RespClient.dial(cluster), await RespClient.dial(cluster, 2)]
-  await cluster.run(redis.ask('SET', 'weak', 'old'))
-  await cluster.advance(1_000)
-  cluster.partition([[0, 1], [2]])
-  for (const level of ['ONE', 'QUORUM']) {
-    await cluster.run(isolated.ask('CASSIO.CONSISTENCY', level))
-    await cluster.run(isolated.ask('SET', 'weak', level))
-  }
-  await cluster.advance(6_000)
-  await cluster.run(redis.ask('INCR', 'weak'))
-  expect(partsOf(cluster, 2).local.replaced.kept.size).toBe(1)
-  return NODES.map((node) => filesOf(cluster.machine(node)))
+/** Made by 0.6.0. Only the file `replaced` of node 2 has the write at ONE. */
+function withSavedWrite(): Promise<readonly FrozenFiles[]> {
+  return frozen('replaced-1', () => Promise.reject(new Error('only 0.6.0 writes this file')))
 }
 
-test('formats: a replaced write at ONE is applied', async () => {
-  await using cluster = await startFrom(await frozen('replaced-1', makeReplaced))
+test('formats: a write at ONE that 0.6.0 has saved is applied, and its file removed', async () => {
+  await using cluster = await startFrom(await withSavedWrite())
   expect(String(await cluster.run((await RespClient.dial(cluster)).ask('GET', 'weak')))).toBe('ONE')
+  expect(cluster.machine(2).disk.paths()).not.toContain('/data/replaced')
+})
+
+test('formats: a saved write finds no majority at first: it outlasts a restart and a repair', async () => {
+  await using cluster = await startFrom(await withSavedWrite(), [2])
+  await cluster.run(cluster.restart(2))
+  partsOf(cluster, 2).serial.parts.saved.timer.cancel()
+  await cluster.run(Promise.all([0, 1].map((node) => cluster.restart(node))))
+  await cluster.advance(3_000)
+  const client = await connectClient(cluster)
+  await cluster.run(client.repair(), 600_000)
+  expect(String(await cluster.run(client.get('weak')))).toBe('ONE')
+  await cluster.run(client.disconnect())
+})
+
+test('formats: the file of saved writes is damaged: the node starts without it', async () => {
+  const [first, second, third] = await withSavedWrite()
+  await using cluster = await startFrom([first!, second!, { ...third, '/data/replaced': 'AAAA' }])
+  expect(cluster.machine(2).disk.paths()).not.toContain('/data/replaced')
 })
 
 test('formats: at the feature level of 0.5.0: a given stamp is not marked, and not claimed', async () => {
@@ -97,5 +107,4 @@ test('formats: at the feature level of 0.5.0: a given stamp is not marked, and n
     expect((await client.set('k', 'b', { timestamp })).stamp).toBe(timestamp)
     await client.disconnect()
   })
-  expect(cluster.machine(0).disk.paths()).not.toContain('/data/replaced')
 })

@@ -105,7 +105,6 @@ const GROUPS = [
         await session.closedLoop(`get, ${consistency}`, { reads: 1 })
         await session.disconnect()
       }
-      // Replacing a recent write at ONE may have a cost of its own: see `replaced-writes.ts`.
       await session.connect()
       await session.closedLoop('set, QUORUM after ONE', { reads: 0 })
       await session.disconnect()

@@ -18,7 +18,6 @@ const KINDS: Readonly<Record<string, 'replicas' | 'blocks' | 'votes' | 'its id' 
   clock: '',
   'clock.entries': '',
   purged: '',
-  replaced: '',
   mark: '',
   'mark.recent': '',
   'hints/ID/N.hints': '',

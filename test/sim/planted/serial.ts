@@ -69,24 +69,8 @@ export const SERIAL_BUGS: readonly PlantedBug[] = [
     rig: 'tests',
     name: 'a round that changes nothing overwrites a write at ONE',
     suites: ['packages/server/test/replication/paxos/write-at-one'],
-    tests: 'a round does not undo it',
+    tests: 'a round has missed it the round changes nothing',
     plant: () => replace(WeakGuard, 'hiddenBy', () => () => undefined),
-  },
-  {
-    rig: 'tests',
-    name: 'a write at ONE is reported as chosen without a majority',
-    suites: ['packages/server/test/replication/paxos/write-at-one'],
-    tests: 'after its coordinator has ended it',
-    plant: () =>
-      replace(
-        WriteCoordinator,
-        'reportChosen',
-        (reportChosen) =>
-          function (this: WriteCoordinator, write) {
-            write.core.accepted = 2 ** write.members.length - 1
-            reportChosen.call(this, write)
-          },
-      ),
   },
   {
     rig: 'tests',

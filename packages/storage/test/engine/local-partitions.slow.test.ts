@@ -37,16 +37,15 @@ function write(client: TestClient, slot: number | undefined, list: number[], tom
   )
 }
 
-test('local partitions: screens, observers, counts and the purge times leave them out', () => {
+test('local partitions: observers, counts and the purge times leave them out', () => {
   const { sim, node } = simulate(1)
   return sim.run(async () => {
-    const [beforePurge, onVisible, screen] = [jest.fn(), jest.fn(), jest.fn()]
+    const [beforePurge, onVisible] = [jest.fn(), jest.fn()]
     const client = await open(node, { proof: { ...NEVER_PROVEN, beforePurge } })
     const { store } = client
     store.observe({ onVisible, onIngested() {} })
-    store.screenBatch!(screen)
     await Promise.all([write(client, 4_095, [1, 2]), write(client, undefined, [1, 2])])
-    expect([onVisible.mock.calls.length, screen.mock.calls[0][0].length]).toEqual([2, 2])
+    expect(onVisible).toHaveBeenCalledTimes(2)
     for (const slot of [4_095, undefined]) await write(client, slot, [1], true)
     expect(store.stats()).toMatchObject({ cells: 2, tombstones: 1 })
     expect(store.stats().memory.memtables).toBeLessThan(2 ** 21)

@@ -6,13 +6,11 @@ import {
   isTombstone,
   keyHash,
   NEVER,
-  NO_STAMP,
   STAMP_BYTES,
   ValueKind,
   WriteMode,
   writeCell,
 } from '@cassiopeia/protocol'
-import { type Damage, damageFile } from '../../../../../test/sim/damage/damages'
 import { byTier, deepOnly } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { readAsSerial } from '../../../src/replication/coordinator/plain-operations'
@@ -164,11 +162,7 @@ describe('write at ONE: a round has missed it', () => {
     },
   )
 
-  const change = { tokens: [NO_STAMP], mayRepeat: true, run: () => ({ next: null, result: null }) }
-  test.each<[string, Internal[]]>([
-    ['round', []],
-    ['change', [change]],
-  ])('an undecided %s has replaced its only copy: it stays', async (_, tasks) => {
+  test('an undecided round has replaced its only copy: it stays', async () => {
     const write: Step = async (client, cluster) => {
       await setAtOne(client, cluster)
       const { serial, stamper, local, time } = partsOf(cluster, 2)
@@ -181,7 +175,7 @@ describe('write at ONE: a round has missed it', () => {
         newest,
         forgotten: NEVER,
         ballot,
-        tasks,
+        tasks: [],
         wallMs: time.wallMs,
       })
       expect(
@@ -229,7 +223,7 @@ describe('write at ONE: a round has missed it', () => {
   })
 })
 
-describe('write at ONE: a failed write has replaced its only copy, and there are no hints', () => {
+describe('write at ONE: a failed write has replaced its only copy', () => {
   /** Stores a plain write on node 2 alone. */
   async function storeAlone(
     cluster: SimulatedCluster,
@@ -248,10 +242,6 @@ describe('write at ONE: a failed write has replaced its only copy, and there are
     )
   }
   const fail: Step = (_, cluster) => cluster.run(storeAlone(cluster, 'failed', false))
-  const inOneBatch: Step = (_, cluster) =>
-    cluster.run(
-      Promise.all([storeAlone(cluster, 'new', true), storeAlone(cluster, 'failed', false)]),
-    )
   const overtakenTwice: Step = (client, cluster) => {
     const { local } = partsOf(cluster, 2)
     const write = local.write.bind(local)
@@ -262,21 +252,7 @@ describe('write at ONE: a failed write has replaced its only copy, and there are
     }
     return setAtOne(client, cluster)
   }
-  const crash: Step = (_, cluster) => {
-    cluster.kill(2)
-    return cluster.run(cluster.restart(2))
-  }
-  const crashWith =
-    (damage: Damage): Step =>
-    (_, cluster) => {
-      cluster.kill(2)
-      damageFile(cluster.machine(2).disk, '/data/replaced', damage, new Map(), 0.3)
-      return cluster.run(cluster.restart(2))
-    }
   const pause: Step = (_, cluster) => cluster.advance(5_000)
-  const blockRecord: Step = async (_, cluster) => {
-    partsOf(cluster, 2).serial.parts.replacedRecord.write = () => Promise.reject(new Error('full'))
-  }
   const inTurn =
     (...steps: Step[]): Step =>
     async (client, cluster) => {
@@ -286,56 +262,15 @@ describe('write at ONE: a failed write has replaced its only copy, and there are
     }
 
   test.each<[string, Step]>([
-    ['in the same batch', inOneBatch],
-    ['after its coordinator has ended it', inTurn(setAtOne, pause, fail)],
+    ['after it was stored', inTurn(setAtOne, pause, fail)],
     ['before it was stored', overtakenTwice],
-    ['between two crashes', inTurn(setAtOne, crash, fail, crash)],
-    ...deepOnly<[string, Step]>([
-      'after the file `replaced` was damaged',
-      inTurn(setAtOne, crashWith('flip'), fail),
-    ]),
-    ['after the file `replaced` was lost', inTurn(setAtOne, pause, crashWith('delete'), fail)],
-    ['while the file `replaced` cannot be written', inTurn(setAtOne, blockRecord, fail, crash)],
   ])('%s: a round does not undo it', async (_, write) => {
-    expect(await valueAfter(round(), { write, read: readAtAll, node: NO_HINTS })).toBe('new')
+    expect(await valueAfter(round(), { write })).toBe('new')
   })
 
   test('the majority deletes the key: it does not return', async () => {
-    const stages = { write: inTurn(setAtOne, fail), node: NO_HINTS }
+    const stages = { write: inTurn(setAtOne, fail) }
     expect(await valueAfter(round({ next: null }), stages)).toBeUndefined()
-  })
-
-  const repair: Step = (client, cluster) => cluster.run(client.repair(), 600_000)
-  const endRefusals: Step = async (_, cluster) => {
-    partsOf(cluster, 2).local.replaced.kept.get('k').missedMs = Number.NEGATIVE_INFINITY
-  }
-  /** Stores the round's cell on node 2 as well, so that all replicas agree on the older value. */
-  const spread: Step = async (_, cluster) => {
-    const place = [partsOf(cluster, 0).serial.partitionOf(KEY), keyHash(KEY, 0, KEY.length)]
-    const { cell } = partsOf(cluster, 0).serial.sole.find(KEY, ...place)
-    const { local } = partsOf(cluster, 2)
-    await cluster.run(
-      new Promise((onWritten) => local.write(WriteMode.write, cell, 0, ...place, { onWritten }, 0)),
-    )
-  }
-  const scanAtAll: Step = (client, cluster) =>
-    cluster.run(async () => {
-      for await (const { value } of client.scan({ consistency: 'ALL' })) return value
-      return undefined
-    })
-  test.each<[string, Step]>([
-    ['a read at ALL', inTurn(endRefusals, readAtAll)],
-    ['a read at ALL of equal replicas', inTurn(endRefusals, spread, readAtAll)],
-    ['a scan at ALL', scanAtAll],
-    ...deepOnly<[string, Step]>(['a repair', inTurn(repair, readLater)]),
-  ])('%s comes before the replica settles it: it stays', async (_, read) => {
-    const stopTimer: Step = async (_, cluster) => {
-      const { replaced, weakGuard } = partsOf(cluster, 2).local
-      replaced.timer?.cancel()
-      weakGuard.rescue = () => {}
-    }
-    const stages = { write: inTurn(setAtOne, fail, stopTimer), read: inTurn(pause, read) }
-    expect(await valueAfter(round(), { ...stages, node: NO_HINTS })).toBe('new')
   })
 
   const cutOff: Step = async (client, cluster) => {
@@ -372,7 +307,12 @@ describe('write at ONE: a failed write has replaced its only copy, and there are
     ['a failed write', [false, 'new'], inTurn(fail, slowOthers)],
     ['an acknowledged write', [true, 'newer'], overwrite],
     ['a failed write on a node that is cut off', [true, 'failed'], inTurn(cutOff, fail)],
-    ['a round, and it cannot be kept', ['unknown', 'old'], inTurn(round(), cutOff, blockRecord)],
+    [
+      'a change on a node that is cut off',
+      [true, undefined],
+      inTurn(round({ next: null }), cutOff),
+    ],
+    ['a round on a node that is cut off', ['unknown', 'old'], inTurn(round(), cutOff)],
   ])('its timestamp is below %s: the receipt fits the value', async (_, expected, stage) => {
     const node = { partitionBits: 10, ...NO_HINTS }
     await withCluster({ nodes: 3, seed: 7, node }, async (cluster) => {
@@ -416,117 +356,37 @@ describe('write at ONE: a failed write has replaced its only copy, and there are
   })
 })
 
-test.each<[string, unknown, object]>([
-  ['nothing', 'new', {}],
-  ...deepOnly<[string, unknown, object]>(['the key', undefined, { next: null }]),
-])(
-  'write at ONE: a round after its timestamp changed %s, and no majority answers: the receipt stays true',
-  async (_, value, effect) => {
-    const node = { partitionBits: 10, ...NO_HINTS }
-    await withCluster({ nodes: 3, seed: 7, node }, async (cluster) => {
-      const client = await connectClient(cluster)
-      await cluster.run(client.set('k', 'old'))
-      await cluster.advance(100)
-      const timestamp = Math.floor(cluster.clientPorts().clock.wallMs()) - 50
-      await round(effect)(client, cluster)
-      await cluster.advance(100)
-      cluster.partition([
-        [0, 1],
-        [2, 'client'],
-      ])
-      await cluster.advance(6_000)
-      const receipt = await cluster.run(client.set('k', 'new', { timestamp, consistency: 'ONE' }))
-      cluster.kill(2)
-      cluster.heal()
-      await cluster.run(cluster.restart(2))
-      expect([receipt.superseded, await readLater(client, cluster)]).toEqual([!value, value])
-      await cluster.run(client.disconnect())
-    })
-  },
-)
-
-/** Makes node 2 miss the reports that a majority has accepted a write. */
-function loseReports(cluster: SimulatedCluster): void {
-  partsOf(cluster, 2).local.replaced.onChosen = () => {}
-}
-
-test('write at ONE, unreported: only a write at QUORUM of its key reads, and saves nothing', async () => {
-  await withCluster({ nodes: 3, seed: 7, node: { partitionBits: 10 } }, async (cluster) => {
-    const client = await connectClient(cluster)
-    const { store, local } = partsOf(cluster, 2)
-    loseReports(cluster)
-    const screenKey = jest.spyOn(local.replaced, 'screenKey')
-    const { reads } = store.stats()
-    for (const value of 'ab') {
-      await setAtOne(client, cluster)
-      await cluster.run(client.set('other', value, { consistency: 'ALL' }))
+test('write at ONE: failing writes replace others on a cut-off node: unrelated keys do not wait', () =>
+  withCluster({ nodes: 3, seed: 1, node: { partitionBits: 10 } }, async (cluster) => {
+    const { simulation } = cluster
+    simulation.setLink({ latencyMinMs: 0.2, latencyMaxMs: 0.3, tailProbability: 0 })
+    const [client, other] = [await connectClient(cluster), await connectClient(cluster)]
+    for (const node of [1, 2]) simulation.cut('client', cluster.machine(node))
+    await cluster.advance(12_000)
+    cluster.partition([
+      [0, 'client'],
+      [1, 2],
+    ])
+    const { clock } = cluster.clientPorts()
+    const keys = Array.from({ length: 150 }, (_, i) => `k${i}`)
+    const timeSet = async (key: string) => {
+      const begunMs = clock.monotonicMs()
+      await client.set(key, 'one', { consistency: 'ONE' })
+      return clock.monotonicMs() - begunMs
     }
-    expect(store.stats().reads).toBe(reads)
-    await cluster.run(client.set('k', 'c', { consistency: 'ALL' }))
-    expect([screenKey.mock.calls.length, local.replaced.kept.size]).toEqual([1, 0])
-    await cluster.run(client.disconnect())
-  })
-})
-
-describe('writes at ONE: many are replaced', () => {
-  const keys = Array.from({ length: 150 }, (_, i) => `k${i}`)
-  type SetAll = (consistency: 'ONE' | 'ALL', some?: string[]) => Promise<unknown>
-  const withWrites = (body: (cluster: SimulatedCluster, setAll: SetAll) => Promise<void>) =>
-    withCluster({ nodes: 3, seed: 7, node: { partitionBits: 10 } }, async (cluster) => {
-      const client = await connectClient(cluster)
-      await body(cluster, async (consistency, some = keys) => {
-        const sets = some.map((key) => client.set(key, consistency, { consistency }))
-        await cluster.run(Promise.all(sets))
-      })
-      await cluster.run(client.disconnect())
-    })
-
-  test('a majority has accepted them: no replica reads', () =>
-    withWrites(async (cluster, setAll) => {
-      await setAll('ONE')
-      await cluster.advance(3_000)
-      const reads = () => [0, 1, 2].map((node) => partsOf(cluster, node).store.stats().reads)
-      const before = reads()
-      await setAll('ALL')
-      expect(reads()).toEqual(before)
-    }))
-
-  test('the replicas answer slowly: none is saved', () =>
-    withWrites(async (cluster, setAll) => {
-      loseReports(cluster)
-      await setAll('ONE')
-      await cluster.advance(100)
-      const { replaced } = partsOf(cluster, 2).local
-      const { serial } = replaced.parts
-      const lookUpCell = serial.lookUpCell.bind(serial)
-      // A busy replica answers the keys of a batch one after another.
-      let turn: Promise<unknown> = Promise.resolve()
-      const looks = jest.spyOn(serial, 'lookUpCell').mockImplementation((...call) => {
-        turn = turn.then(() => cluster.simulation.sleep(0.5))
-        return turn.then(() => lookUpCell(...call))
-      })
-      const keep = jest.spyOn(replaced, 'keep')
-      await setAll('ALL')
-      expect([looks.mock.calls.length, keep.mock.calls.length]).toEqual([keys.length, 0])
-    }))
-
-  test('the replicas are silent: only the first batch waits long for them', () =>
-    withWrites(async (cluster, setAll) => {
-      loseReports(cluster)
-      await setAll('ONE')
-      await cluster.advance(100)
-      const { replaced } = partsOf(cluster, 2).local
-      jest.spyOn(replaced.parts.serial, 'lookUpCell').mockReturnValue(new Promise(() => {}))
-      const screenKey = jest.spyOn(replaced, 'screenKey')
-      const longestWait = async (some: string[]) => {
-        screenKey.mockClear()
-        await setAll('ALL', some)
-        return Math.max(...screenKey.mock.calls.map(([, lookMs]) => lookMs as number))
+    await cluster.run(async () => {
+      await Promise.all(keys.map(timeSet))
+      const failing = Promise.allSettled(keys.map((key) => other.set(key, 0, { timeoutMs: 1_000 })))
+      const times: Promise<number>[] = []
+      for (const key of keys) {
+        times.push(timeSet(`unrelated ${key}`))
+        await simulation.sleep(2)
       }
-      expect(await longestWait(keys.slice(0, 75))).toBeGreaterThan(10)
-      expect(await longestWait(keys.slice(75))).toBe(10)
-    }))
-})
+      expect((await Promise.all(times)).sort((a, b) => b - a)[1]).toBeLessThan(20)
+      expect((await failing).filter(({ status }) => status === 'fulfilled')).toEqual([])
+      await Promise.all([client.disconnect(), other.disconnect()])
+    })
+  }))
 
 test('write at QUORUM: it has failed, and a round has missed it: it never appears', async () => {
   await withCluster({ nodes: 3, seed: 7, node: { partitionBits: 10 } }, async (cluster) => {

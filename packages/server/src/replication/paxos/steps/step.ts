@@ -36,7 +36,7 @@ export const StepKind = Object.freeze({
   spread: 4,
   /** Like `accept`, but the cell is sent as its `difference` from the cell that `known` names. */
   change: 5,
-  /** Like `look`, but refused while the replica keeps a weak write of the key aside. */
+  /** Like `look`. Version 0.6.0 refuses it while it has a saved write of the key to apply. */
   collect: 6,
 })
 export type StepKind = (typeof StepKind)[keyof typeof StepKind]
