@@ -82,7 +82,16 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'the disk of {{ $labels.node }} has been slow for {{ $value | humanizeDuration }}'
-          description: Single writes take a second or more. See what else uses it, with iostat -x 1 or iotop.
+          description: >-
+            Its writes take far longer than those of its peers, or single ones a second or more. See what else uses it,
+            with iostat -x 1 or iotop.
+
+      - alert: CassiopeiaNodeSlow
+        expr: max by (node, problem) (cassiopeia_problem_seconds{problem=~"processor-slow|link-slow|node-slow"}) > 120
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.node }} has been slower than its peers for {{ $value | humanizeDuration }}: {{ $labels.problem }}'
+          description: Requests will be slow if another replica fails. cassio status has the figures, and says what to check.
 
       - alert: CassiopeiaVersionsDiffer
         expr: max(cassiopeia_problem_seconds{problem="versions"}) > 3600

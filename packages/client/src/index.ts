@@ -111,6 +111,7 @@ export {
   type MoveProgress,
   type MoveStep,
   type NodeCause,
+  type NodeDelays,
   type NodeLoad,
   type NodeStatus,
   narrowToken,

@@ -4,6 +4,8 @@ import type {
   MemberStatus,
   MoveProgress,
   NodeStatus,
+  Problem,
+  ProblemKind,
 } from '@cassiopeia/protocol'
 import { formatCount, formatSpan, plural } from './format'
 
@@ -16,6 +18,14 @@ export interface Summary {
 
 /** A machine with lanes, or a node of a cluster without lanes. */
 export type Machine = MemberStatus & Partial<MachineStatus>
+
+/** The problems of slow nodes, with the words for a member's state. */
+const SLOW: Partial<Record<ProblemKind, string>> = {
+  'disk-slow': 'slow disk',
+  'processor-slow': 'slow processor',
+  'link-slow': 'slow link',
+  'node-slow': 'slow',
+}
 
 export function machinesIn({ machines, members }: NodeStatus): readonly Machine[] {
   return machines ?? members
@@ -54,6 +64,12 @@ export function summarise(status: NodeStatus): Summary {
   if (status.restore !== undefined) {
     const percent = Math.floor(status.restore.done * 100)
     const detail = `A restore is at ${percent}%: the data is incomplete until it has ended.`
+    return { tone: 'warn', title: all, detail }
+  }
+  const slow = (status.problems ?? []).filter(({ kind }) => kind in SLOW)
+  if (slow.length > 0) {
+    const facts = slow.map(({ node, message }) => `${node}: ${message}.`)
+    const detail = [...facts, ...new Set(slow.map(({ advice }) => advice))].join(' ')
     return { tone: 'warn', title: all, detail }
   }
   const majority = status.problems?.find(({ kind }) => kind === 'host-majority')
@@ -139,10 +155,22 @@ export function lastBackupOf({ backups = [] }: Pick<NodeStatus, 'backups'>): str
   return agesMs.length === 0 ? 'None' : `${formatSpan(Math.min(...agesMs))} ago`
 }
 
-export function stateOf({ state, role, readOnly, lanesAlive }: Machine): string {
+/** Says what is slow in a node, or in any lane of a machine; empty if nothing is. Pure. */
+export function slownessOf(
+  { address, memberIds = [] }: Machine,
+  { members, problems = [] }: NodeStatus,
+): string {
+  const lanes = members.filter(({ id }) => memberIds.includes(id))
+  const isOwn = ({ node }: Problem) => node === address || lanes.some((it) => it.address === node)
+  return [...new Set(problems.filter(isOwn).flatMap(({ kind }) => SLOW[kind] ?? []))].join(', ')
+}
+
+/** @param slowness The result of `slownessOf`. */
+export function stateOf({ state, role, readOnly, lanesAlive }: Machine, slowness = ''): string {
   if (state !== 'alive' && lanesAlive) return 'Partly up'
   if (state === 'suspected') return 'Does not answer'
   if (state === 'unknown') return 'Has never answered'
+  if (slowness !== '') return `Up, ${slowness}`
   if (role === 'joined') return 'Up, without data yet'
   if (role === 'draining') return 'Up, handing over its data'
   return readOnly === true ? 'Up, read-only' : 'Up'

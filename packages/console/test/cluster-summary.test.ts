@@ -1,5 +1,5 @@
 import type { MemberStatus, NodeStatus } from '@cassiopeia/protocol'
-import { lastBackupOf, shareOf, summarise } from '../src/cluster-summary'
+import { lastBackupOf, shareOf, slownessOf, stateOf, summarise } from '../src/cluster-summary'
 
 function statusOf(states: readonly MemberStatus['state'][], more: Partial<NodeStatus> = {}) {
   const members = states.map((state) => ({ state }))
@@ -13,6 +13,32 @@ function statusOf(states: readonly MemberStatus['state'][], more: Partial<NodeSt
 }
 
 describe('console: summary', () => {
+  test('summary: two slow nodes: names both with their causes, and gives the advice once', () => {
+    const problems = ['a:1', 'b:1'].map((node) => {
+      return { kind: 'link-slow', node, message: 'its link is slow', advice: 'Check it.' }
+    })
+    expect(summarise(statusOf(['alive', 'alive', 'alive'], { problems } as never))).toEqual({
+      tone: 'warn',
+      title: 'All 3 nodes are up',
+      detail: 'a:1: its link is slow. b:1: its link is slow. Check it.',
+    })
+  })
+
+  test.each([
+    [{ address: 'a:1' }, 'Up, slow disk'],
+    [{ address: 'a:1', memberIds: ['lane'] }, 'Up, slow disk, slow processor'],
+    [{ address: 'b:1' }, 'Up'],
+  ])('state: %j: says what is slow in it or in its lanes', (member, text) => {
+    const problems = [
+      { kind: 'disk-slow', node: 'a:1' },
+      { kind: 'processor-slow', node: 'a:2' },
+      { kind: 'certificate', node: 'b:1' },
+    ]
+    const status = statusOf([], { problems, members: [{ id: 'lane', address: 'a:2' }] } as never)
+    const machine = { ...member, state: 'alive' } as never
+    expect(stateOf(machine, slownessOf(machine, status))).toBe(text)
+  })
+
   test.each([
     [0, '1 of 3 machines does not answer'],
     [1, '1 of 3 machines does not answer on some lanes'],

@@ -272,8 +272,8 @@ class Scenario {
   private async expectNoProblem(site: Site): Promise<void> {
     await until('status shows no problem', async () => {
       const { problems } = await site.client.status()
-      // A slow disk is a problem of the machine, on which other tests may run.
-      const others = problems!.filter(({ kind }) => kind !== 'disk-slow')
+      // Slowness is a problem of the machine, on which other tests may run.
+      const others = problems!.filter(({ kind }) => !kind.endsWith('-slow'))
       assert.deepEqual(others, [])
       return true
     })

@@ -2,6 +2,9 @@
 export type ProblemKind =
   | 'clock'
   | 'disk-slow'
+  | 'processor-slow'
+  | 'link-slow'
+  | 'node-slow'
   | 'disk-full'
   | 'data-damaged'
   | 'node-down'

@@ -120,6 +120,11 @@ export class LogWriter {
     return this.syncTimes.slowestMs(this.ports.clock.monotonicMs())
   }
 
+  /** @see SyncTimes.recentMs */
+  get recentSyncMs(): number {
+    return this.syncTimes.recentMs(this.ports.clock.monotonicMs())
+  }
+
   get nextNumber(): number {
     return Math.max(this.current?.number ?? this.sealed.at(-1)?.number ?? 0, this.first - 1) + 1
   }
@@ -411,16 +416,20 @@ function sizeOf(buffers: readonly Buffer[]): number {
 
 /** `SyncTimes` remembers a duration for at least this long, and at most twice as long. */
 const WINDOW_MS = 30_000
+/** `SyncTimes` takes the mean over this long. */
+const MEAN_WINDOW_MS = 1_000
 
-/**
- * Measures the longest recent write or sync of the log. Pure: the caller passes monotonic times.
- */
+/** Measures the recent writes and syncs of the log. Pure: the caller passes monotonic times. */
 export class SyncTimes {
   /** Start times of unfinished writes and syncs; there are only a few at a time. */
   private readonly running: number[] = []
   private windowFromMs = 0
   private longestMs = 0
   private longestBeforeMs = 0
+  private meanFromMs = 0
+  private count = 0
+  private sumMs = 0
+  private meanBeforeMs = 0
 
   begin(nowMs: number): void {
     this.running.push(nowMs)
@@ -436,16 +445,33 @@ export class SyncTimes {
   note(begunMs: number, nowMs: number): void {
     this.turnWindow(nowMs)
     this.longestMs = Math.max(this.longestMs, nowMs - begunMs)
+    this.count += 1
+    this.sumMs += nowMs - begunMs
   }
 
   /** The longest write or sync of the last 30 to 60 seconds, including unfinished ones. */
   slowestMs(nowMs: number): number {
     this.turnWindow(nowMs)
-    const runningMs = nowMs - Math.min(nowMs, ...this.running)
-    return Math.max(this.longestMs, this.longestBeforeMs, runningMs)
+    return Math.max(this.longestMs, this.longestBeforeMs, this.runningMs(nowMs))
+  }
+
+  /** The mean time in the last second, or that of an unfinished write if longer. 0 without any. */
+  recentMs(nowMs: number): number {
+    this.turnWindow(nowMs)
+    return Math.max(this.meanBeforeMs, this.runningMs(nowMs))
+  }
+
+  private runningMs(nowMs: number): number {
+    return nowMs - Math.min(nowMs, ...this.running)
   }
 
   private turnWindow(nowMs: number): void {
+    if (nowMs - this.meanFromMs >= MEAN_WINDOW_MS) {
+      this.meanBeforeMs = this.sumMs / Math.max(1, this.count)
+      this.count = 0
+      this.sumMs = 0
+      this.meanFromMs = nowMs
+    }
     const elapsedMs = nowMs - this.windowFromMs
     if (elapsedMs < WINDOW_MS) return
     this.longestBeforeMs = elapsedMs < 2 * WINDOW_MS ? this.longestMs : 0

@@ -62,6 +62,7 @@ export function statsOf(engine: StatsSources): StoreStats {
     reads: engine.reads,
     syncs: log.syncs,
     slowestSyncMs: log.slowestSyncMs,
+    recentSyncMs: log.recentSyncMs,
     bytesTaken: committer.bytesTaken,
     bytesLogged: log.written,
     bytesFlushed: flusher.bytesFlushed,

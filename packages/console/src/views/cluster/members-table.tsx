@@ -1,7 +1,14 @@
 import type { NodeStatus } from '@cassiopeia/protocol'
 import { byAddress } from '../../by-address'
 import type { TrafficHistory } from '../../charts/use-traffic'
-import { lanesOf, type Machine, machinesIn, shareOf, stateOf } from '../../cluster-summary'
+import {
+  lanesOf,
+  type Machine,
+  machinesIn,
+  shareOf,
+  slownessOf,
+  stateOf,
+} from '../../cluster-summary'
 import { formatBytes, formatCount, formatLatency, NONE, shorten } from '../../format'
 import { numeric, Table } from '../../parts/table'
 import { titleOf } from './datacenters-table'
@@ -28,13 +35,15 @@ export function MembersTable({ status, traffic }: MembersTableProps) {
       (lane) => traffic.answer?.members.find((each) => each.id === lane)?.residentBytes,
     )
     const share = shareOf(member, status)
+    const slowness = slownessOf(member, status)
+    const mark = state === 'alive' && slowness !== '' ? 'stale' : state
     return (
       <tr key={id}>
         <th scope="row" class="key">
           {address}
         </th>
         <td>
-          <span class={`state ${state}`}>{stateOf(member)}</span>
+          <span class={`state ${mark}`}>{stateOf(member, slowness)}</span>
         </td>
         {hasLanes && <td>{lanesOf(member)}</td>}
         <td>{rack}</td>

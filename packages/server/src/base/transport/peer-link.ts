@@ -25,6 +25,7 @@ import {
   VALUE_BYTES_MAX,
   type Welcome,
 } from '@cassiopeia/protocol'
+import { RecentDelays } from '../telemetry/recent-delays'
 import type { Tracing } from '../telemetry/tracing'
 import { Backoff } from './backoff'
 import { HeldMessages } from './held-messages'
@@ -85,6 +86,8 @@ export class PeerLink implements LinkOwner {
   /** Stay open until this monotonic time: the last use, or the latest request deadline. */
   neededUntilMs = 0
   readonly pace: PingPace
+  /** The round trips of this connection's pings. */
+  roundTrips = new RecentDelays()
   readonly tracing: Tracing | undefined
   /**
    * The peer has announced that it will stop. It finishes the requests that it has, and new ones go
@@ -417,6 +420,7 @@ export class PeerLink implements LinkOwner {
     this.pace.reset()
     this.answers = new LatencyEstimate()
     this.clock.reset()
+    this.roundTrips = new RecentDelays()
     this.clock.observe(welcome.monotonicMs, this.ports.time.nowMs)
     this.clockAheadMaxMs = welcome.monotonicMs - this.dialledMs
     link.reader.maxPayloadBytes = VALUE_BYTES_MAX + FRAME_OVERHEAD_BYTES
@@ -488,6 +492,7 @@ export class PeerLink implements LinkOwner {
     this.clockAheadMaxMs = remoteMs - sentMs
     this.answers.onAnswer(pingName(sentMs), now)
     this.pace.onPong(sentMs, now)
+    this.roundTrips.add(now - sentMs)
   }
 
   private reportLoss(): void {

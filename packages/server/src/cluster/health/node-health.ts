@@ -22,6 +22,7 @@ import { findKeyspaceProblems } from './keyspace-problems'
 import { type Finding, findOwnProblems, findTlsProblems } from './own-problems'
 import type { PartitionWatch } from './partition-states'
 import { silentDatacenters } from './silent-datacenters'
+import type { SlowNodeWatch } from './slow-node-watch'
 
 /** Limits on the refused joins that are remembered, because other nodes supply the texts. */
 const JOINS_MAX = 256
@@ -34,6 +35,7 @@ export interface HealthParts {
   readonly membership: Membership
   readonly gossip: GossipCore
   readonly partitions: PartitionWatch
+  readonly slowNodes: Pick<SlowNodeWatch, 'findings' | 'wasStarved'>
   readonly logger: Logger
   readonly move: () => MoveProgress | null
   /** This node's problems with the S3 bucket that stores files. */
@@ -77,16 +79,18 @@ export class NodeHealth {
 
   /** Checks for problems. @param nowMs By the monotonic clock, as everywhere in this class. */
   check(nowMs: number): void {
-    const { address, store, stamper, membership } = this.parts
+    const { address, store, stamper, membership, slowNodes } = this.parts
     const { clockProblem } = stamper
     const clock = clockProblem && describeClock(clockProblem, stamper.reading.wallMs)
     const { view } = membership
     const isRequired = view?.map.access?.tls === 'required'
     const ofTls = findTlsProblems(address, this.parts.tls, isRequired, stamper.reading.wallMs)
-    const ofNode = findOwnProblems({ address, store: store.stats(), clock })
+    const wasStarved = slowNodes.wasStarved(nowMs)
+    const ofNode = findOwnProblems({ address, store: store.stats(), clock, wasStarved })
     const ofKeys = [...this.parts.bucket().findings(nowMs), ...this.parts.leftovers()]
     this.own.update(
       [
+        ...slowNodes.findings.filter(({ kind }) => kind !== 'node-slow'),
         ...ofNode,
         ...this.parts.selfRepair.findings(address),
         ...ofTls,
@@ -120,6 +124,7 @@ export class NodeHealth {
     this.cluster.update(
       [
         ...findClusterProblems(state),
+        ...slowNodes.findings.filter(({ kind }) => kind === 'node-slow'),
         ...ofKeyspaces,
         ...this.majoritiesOf(view.map),
         ...this.joining(nowMs),
@@ -195,11 +200,12 @@ export class NodeHealth {
   }
 }
 
-/** Problems of what the lanes of a machine share: clock, disk and options. */
+/** Problems of what the lanes of a machine share: clock, disk, link and options. */
 const OF_MACHINES: readonly ProblemKind[] = [
   'clock',
   'disk-full',
   'disk-slow',
+  'link-slow',
   'certificate',
   'tls-off',
 ]

@@ -12,13 +12,19 @@ export interface OwnState {
   readonly store: Pick<StoreStats, 'diskFull' | 'slowestSyncMs' | 'damages'>
   /** Describes what is wrong with the node's clock; undefined if nothing is. */
   readonly clock: string | undefined
+  /** Whether the processor has been slow of late. A long sync then says nothing of the disk. */
+  readonly wasStarved?: boolean
 }
 
 /** A sync is slow from this on. Healthy disks take some milliseconds, rarely a few hundred. */
 const SLOW_SYNC_MS = 1_000
 
+export const SLOW_DISK_ADVICE =
+  'See what else uses this disk, with iostat -x 1 or iotop; replace it if it fails.'
+
 /** Finds the problems of this node itself. Other nodes receive them with its heartbeats. Pure. */
-export function findOwnProblems({ address: node, store, clock }: OwnState): readonly Finding[] {
+export function findOwnProblems(state: OwnState): readonly Finding[] {
+  const { address: node, store, clock, wasStarved } = state
   const findings: Finding[] = []
   if (clock !== undefined) {
     findings.push({
@@ -36,12 +42,12 @@ export function findOwnProblems({ address: node, store, clock }: OwnState): read
       advice: 'Free space on the disk of its data directory, delete keys, or add a node.',
     })
   }
-  if (store.slowestSyncMs >= SLOW_SYNC_MS) {
+  if (store.slowestSyncMs >= SLOW_SYNC_MS && !wasStarved) {
     findings.push({
       kind: 'disk-slow',
       node,
       message: `the disk took ${formatDuration(store.slowestSyncMs)} for one write, so writes wait or time out`,
-      advice: 'See what else uses this disk, with iostat -x 1 or iotop; replace it if it fails.',
+      advice: SLOW_DISK_ADVICE,
     })
   }
   const damaged = store.damages.length

@@ -34,6 +34,7 @@ import type { MemberLoads } from '../../cluster/gossip/member-loads'
 import { type HealthParts, NodeHealth } from '../../cluster/health/node-health'
 import type { Finding } from '../../cluster/health/own-problems'
 import { type PartitionStates, PartitionWatch } from '../../cluster/health/partition-states'
+import { SlowNodeWatch } from '../../cluster/health/slow-node-watch'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import type { Membership } from '../../cluster/topology/membership'
 import type { NodeIdentity } from '../../cluster/topology/node-identity'
@@ -105,6 +106,7 @@ const UNKNOWN_TRAFFIC: { readonly [Name in keyof NodeTraffic]: null } = Object.f
 export class NodeReports {
   private readonly health: NodeHealth
   private readonly partitions = new PartitionWatch()
+  private readonly slowNodes: SlowNodeWatch
   private readonly startedMs: number
   private readonly startedWallMs: number
   private readonly loopDelays = { counts: new Float64Array(TIME_BUCKETS), sumMs: 0 }
@@ -113,9 +115,10 @@ export class NodeReports {
 
   constructor(private readonly parts: ReportParts) {
     const { settings, ports } = parts
-    const { partitions } = this
+    this.slowNodes = new SlowNodeWatch(parts.gossip)
+    const { partitions, slowNodes } = this
     const { advertise: address } = settings
-    this.health = new NodeHealth({ ...parts, partitions, address, logger: ports.logger })
+    this.health = new NodeHealth({ ...parts, partitions, slowNodes, address, logger: ports.logger })
     this.startedMs = parts.time.nowMs
     this.startedWallMs = parts.ports.clock.wallMs()
     const { times } = parts.coordinator.shared
@@ -131,6 +134,7 @@ export class NodeReports {
     const keyspaces = this.parts.keyspaceBytes()
     return {
       ...load,
+      delays: this.slowNodes.delays,
       ...(tls && { tls }),
       ...(files && { files }),
       ...(keyspaces.length > 0 && { keyspaces }),
@@ -143,12 +147,25 @@ export class NodeReports {
     const bucket = bucketOf(lateMs)
     counts[bucket] = counts[bucket]! + 1
     this.loopDelays.sumMs += lateMs
+    this.measureDelays(nowMs - lateMs)
     this.health.check(nowMs)
     if (this.parts.tls?.isRequired === false)
       this.parts.plain().report(nowMs, this.parts.ports.logger)
     this.readTimes.tick(nowMs)
     this.writeTimes.tick(nowMs)
     this.parts.coordinator.shared.hotKeys.tick(nowMs)
+  }
+
+  /** The loop's delay includes one turn: on a slow processor, timers may still fire in time. */
+  private measureDelays(dueMs: number): void {
+    const { membership, store, ports } = this.parts
+    const { view } = membership
+    if (view === undefined) return
+    const { recentSyncMs } = store.stats()
+    ports.timers.soon(() => {
+      const nowMs = ports.clock.monotonicMs()
+      this.slowNodes.tick(view, nowMs, nowMs - dueMs, recentSyncMs)
+    })
   }
 
   /**
