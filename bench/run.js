@@ -53,6 +53,7 @@ const BENCHMARKS = {
   'short-ranges': { about: 'a few neighbouring keys in the storage engine, beside a get' },
   shortcuts: { about: 'what each shortcut gains' },
   'slow-disk': { about: 'cold reads and writes on a disk that takes 50 ms for each read' },
+  'slow-node': { about: 'latency with one slow node of three, beside etcd' },
   'small-node': { about: 'a node with 512 MiB under loads that fill its budgets' },
   soak: { about: 'an hour of queues, expiring keys and rows, a mirror, SQL, backups and restarts' },
   'sparse-scans': { about: 'bytes read by a scan that finds ten keys among 104 MB' },

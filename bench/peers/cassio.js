@@ -18,15 +18,21 @@ module.exports = {
   /**
    * `checkout` is the folder of another version that was built, to compare with. Callers may give
    * `hosts` with a common `port`, further flags as `settings`, and `nodeFlags` for Node itself.
+   * `publicPort` resolves with the port at which others reach a node's port, as through a proxy.
    */
   async start({ nodes, directory, cpus, sync = 'group', maxValue, checkout = ROOT, ...given }) {
     const { hosts = Array(nodes).fill('127.0.0.1'), port, settings, nodeFlags = [] } = given
     const ports = port === undefined ? await freePorts(nodes) : hosts.map(() => port)
-    const members = ports.map((each, i) => `${hosts[i]}:${each}`)
+    const members = []
+    for (const [i, each] of ports.entries()) {
+      members.push(`${hosts[i]}:${(await given.publicPort?.(each)) ?? each}`)
+    }
     const launcher = join(checkout, LAUNCHER)
-    const children = members.map((listen, i) => {
+    const children = members.map((advertise, i) => {
+      const listen = `${hosts[i]}:${ports[i]}`
       const options = {
         ...{ listen, members: members.join(','), data: join(directory, String(i)) },
+        ...(advertise !== listen && { advertise }),
         ...{ sync, 'sync-interval-ms': '1000', 'log-level': 'error' },
         ...(maxValue !== undefined && { 'max-value-bytes': maxValue }),
         ...settings,

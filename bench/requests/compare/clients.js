@@ -9,11 +9,12 @@ const { join } = require('node:path')
 const WAIT_CONNECTIONS = 64
 const LOCK_SECONDS = 30
 const RETRY_MS_MAX = 64
+/** Calls at a fixed rate pile up when a node is late, and are to be counted, not refused. */
+const PATIENT = { timeoutMs: 30_000, maxInFlight: 100_000 }
 
-async function cassio(contactPoints, { consistency, checkout = join(__dirname, '../../..') }) {
+async function cassio(contactPoints, options) {
+  const { consistency, checkout = join(__dirname, '../../..'), limits = PATIENT } = options
   const { CassioClient } = require(join(checkout, 'packages/client'))
-  // Calls at a fixed rate pile up when a node is late, and are to be counted, not refused.
-  const limits = { timeoutMs: 30_000, maxInFlight: 100_000 }
   const client = new CassioClient({ contactPoints, consistency, ...limits })
   await client.connect()
   return {
