@@ -14,6 +14,11 @@ const latencyMeanMs = { read: 0.02, write: 0.02, sync: 0.5, other: 0.05 } as con
 /** The probability that a call stalls. */
 const stallProbability = 0.001
 const stallMaxMs = 50
+/**
+ * Limits a stall on a slow disk. A call keeps its latency when the fault ends, so a longer stall
+ * would reach far into the time in which the disk counts as healthy.
+ */
+const slowStallMaxMs = 5_000
 /** The size of a node's thread pool, which limits how many reads run at a time. */
 const THREADS = 64
 
@@ -261,8 +266,9 @@ export class SimDisk implements Disk {
       : kind === 'read' || kind === 'write'
         ? latencyMeanMs[kind]
         : latencyMeanMs.other
-    const stall = random.chance(stallProbability) ? random.between(0, stallMaxMs) : 0
     const { slowFactor, readDelayMs } = files.faults
+    const drawn = random.chance(stallProbability) ? random.between(0, stallMaxMs) : 0
+    const stall = Math.min(drawn, slowStallMaxMs / slowFactor)
     const delay = kind === 'read' ? readDelayMs : 0
     return (-Math.log(1 - random.unit()) * mean + stall) * slowFactor + 0.001 + delay
   }

@@ -184,6 +184,23 @@ describe('sim disk: faults', () => {
     expect((await lasting(100)) / (await lasting(1))).toBeGreaterThan(50)
   })
 
+  it('sim disk: very slow: a stall lasts 5 s at most', async () => {
+    const { simulation, node } = makeWorld()
+    node.disk.faults.slowFactor = 1_000
+    const longestMs = await simulation.run(async () => {
+      const file = await node.ports.disk.open('/log', 'create')
+      let ms = 0
+      for (let i = 0; i < 5_000; i += 1) {
+        const beganMs = simulation.nowMs
+        await file.append([Buffer.alloc(1)])
+        ms = Math.max(ms, simulation.nowMs - beganMs)
+      }
+      return ms
+    })
+    // An append that does not stall takes 20 ms on average.
+    expect(longestMs).toBeLessThan(5_500)
+  })
+
   it('sim disk: two appends at once: refused, as the caller has a bug', async () => {
     const world = makeWorld()
     const file: DiskFile = await world.simulation.run(() => makeFile(world, '/log', 0, 0))
