@@ -1,4 +1,5 @@
 import { LINGERING_MAX } from '../../../packages/server/src/replication/coordinator/mutation-coordinator'
+import { SWEEPS_AT_A_TIME } from '../../../packages/server/src/services/leases/lease-keeper'
 import { CHANGE_MUTATIONS_MAX } from '../../../packages/server/src/services/tables/sweep/change-writer'
 import { STEP_PARTITIONS } from '../../../packages/server/src/services/tables/sweep/dead-tables'
 import type { History, OperationRecord } from '../history'
@@ -25,7 +26,10 @@ const MEMORY_BYTES_MIN = 1.25 * 1024 * 1024
 export function checkBounds({ plan, peaks, records }: History): Violation[] {
   const violations: Violation[] = []
   const sweepMax = plan.tables === undefined ? 0 : SWEEP_REQUESTS_MAX
-  const requestsMax = ATTEMPTS * callsAtOnce(records) + REQUESTS_SLACK + sweepMax
+  // The keeper of leases deletes the heartbeats of ended sessions, with one request for each sweep.
+  // After a fault, many sweeps are due together (seed 40101099538).
+  const keeperMax = plan.workloads?.names.includes('leases') === true ? SWEEPS_AT_A_TIME : 0
+  const requestsMax = ATTEMPTS * callsAtOnce(records) + REQUESTS_SLACK + sweepMax + keeperMax
   for (const { node, inFlight, unanswered, lingeringMutations, memoryBytes, hintBytes } of peaks) {
     const judge = (what: string, value: number, most: number) => {
       if (value <= most) return

@@ -47,7 +47,8 @@ const CALL_MS = 1_500
 const RETRY_MS = 1_000
 /** How many heartbeats or records are read at a time. */
 const READS_AT_A_TIME = 256
-const SWEEPS_AT_A_TIME = 128
+/** How many ended sessions are swept at a time. */
+export const SWEEPS_AT_A_TIME = 128
 /**
  * A new session has this long to write the keys of its predecessor again, before they are deleted.
  */
