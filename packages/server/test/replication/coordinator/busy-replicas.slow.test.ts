@@ -73,10 +73,13 @@ describe('busy replicas', () => {
   })
 
   test('busy replicas: the coordinator stops until the deadline: nothing more is sent', async () => {
-    const stamps = refuse([0, 1, 2], 1)
+    refuse([0, 1, 2], Number.POSITIVE_INFINITY)
+    const acks = jest.spyOn(cluster.node(0).coordinator.writes, 'onAck')
     const answer = new Door(cluster, 0, ATTEMPT_MS).set('k', 'v', 'QUORUM')
-    await cluster.simulation.runUntil(() => stamps.length === 3, 1_000)
+    // A refusal that the coordinator has not read by the deadline leaves the outcome unknown.
+    await cluster.simulation.runUntil(() => acks.mock.lastCall?.[0].core.pending === 0, 1_000)
     cluster.pause(0)
+    jest.restoreAllMocks()
     await cluster.advance(2 * ATTEMPT_MS)
     cluster.resume(0)
     expect((await cluster.run(answer)).error).toMatchObject({ applied: 'none' })
