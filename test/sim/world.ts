@@ -10,6 +10,7 @@ import { startFounders, startMachines } from './members/machines'
 import { Operator } from './members/operator'
 import { NodeLives } from './node-lives'
 import type { Plan } from './plan'
+import { isConstantSkew } from './programs/draw-programs'
 
 /** Other faults may set a clock back further, and none shows a time before 1970. */
 const DAY_MS = 24 * 3_600_000
@@ -56,7 +57,22 @@ export class World {
     if (world.operator instanceof SiteOperator) {
       await cluster.run(world.operator.prepare(), PREPARE_LIMIT_MS)
     }
+    await world.setConstantSkews()
     return world
+  }
+
+  /**
+   * Sets the clocks that are off from the start, and waits until the nodes trust them again. To a
+   * running node that is a jump, after which it may refuse writes.
+   */
+  private async setConstantSkews(): Promise<void> {
+    const { cluster, plan } = this
+    const skews = plan.faults.filter((fault) => isConstantSkew(plan, fault))
+    if (skews.length === 0) return
+    for (const skew of skews) this.begin(skew)
+    const mayStamp = (_: string, node: number) =>
+      cluster.node(node).coordinator.shared.stamper.refusal() === undefined
+    await this.simulation.runUntil(() => cluster.contactPoints.every(mayStamp), PREPARE_LIMIT_MS)
   }
 
   get simulation() {
@@ -84,7 +100,9 @@ export class World {
   /** Lays the plan's faults on the world, from now on. */
   arm(): void {
     this.simulation.buggify.enabled = this.plan.buggify
-    for (const fault of this.plan.faults) this.inflict(fault, false)
+    for (const fault of this.plan.faults) {
+      if (!isConstantSkew(this.plan, fault)) this.inflict(fault, false)
+    }
   }
 
   /**

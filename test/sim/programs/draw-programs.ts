@@ -57,6 +57,11 @@ export function isHarmless({ kind, atMs, action }: PlannedFault): boolean {
   return kind === 'delay' && action.type === 'links' && action.options.latencyMaxMs! < JITTER_MS_MAX
 }
 
+/** Whether this is a skew that the judge of programs counts as no fault. */
+export function isConstantSkew({ workloads }: Plan, fault: PlannedFault): boolean {
+  return workloads?.style !== undefined && fault.kind === 'skew' && isHarmless(fault)
+}
+
 function drawSkewAndJitter(random: KeyedRandom, { seed, nodes, chaosMs }: Plan): PlannedFault[] {
   const kinds: FaultKind[] = random.chance(0.4) ? ['skew'] : []
   const faults = drawFaults(seed, kinds, { nodes, clients: 0 }, chaosMs).filter(isHarmless)
