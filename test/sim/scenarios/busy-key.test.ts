@@ -1,6 +1,12 @@
 import { CassioClient } from '@cassiopeia/client'
 import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
 import { ConflictedKeys } from '../../../packages/server/src/replication/coordinator/conflicted-keys'
+import {
+  askReplica,
+  Step,
+  StepKind,
+} from '../../../packages/server/src/replication/paxos/steps/step'
+import { RespClient } from '../../../packages/server/test/protocols/redis/resp-client'
 import { partsOf } from '../../../packages/server/test/replication/transactions/internals'
 import { chooseSeed } from '../../seed'
 import { byTier, deepOnly } from '../../tiers'
@@ -123,4 +129,45 @@ test('scenario: a set outlasts its first attempt beside increments: it succeeds,
   jest.spyOn(ConflictedKeys.prototype, 'has').mockReturnValueOnce(true)
   await cluster.run(writer.set(key, 100))
   expect([await sum, Number(await cluster.run(counter.get(key)))]).toEqual([101, 101])
+})
+
+/** Has a replica promise a round, so that it refuses the key's plain writes. */
+function prepare(node: number, key: Buffer): Promise<unknown> {
+  const { serial } = partsOf(cluster, node)
+  const step = new Step(StepKind.prepare, 1, serial.partitionOf(key), key)
+  step.ballot = Buffer.from(serial.newToken(), 'hex')
+  return askReplica(serial.steps, step)
+}
+
+/**
+ * Sets a key through node 0, while the rounds of its leader lose for longer than an attempt.
+ * Meanwhile node 2 sets and increments the key, so that its record forgets the earlier operations.
+ * @param isSent Whether the set meets a round as a plain write. If not, it joins the rounds at once.
+ */
+async function setWhileRoundsLose(isSent: boolean): Promise<unknown> {
+  const [writer, other] = [await connect([0]), await RespClient.dial(cluster, 2)]
+  await cluster.advance(3_000)
+  const { simulation } = cluster
+  const key = keyLedBy(writer, 1)
+  const { coordinator } = partsOf(cluster, 1).serial
+  const rounds = jest.spyOn(coordinator, 'round').mockResolvedValue('refused')
+  if (!isSent) jest.spyOn(ConflictedKeys.prototype, 'has').mockReturnValueOnce(true)
+  return cluster.run(async () => {
+    for (const node of isSent ? [1, 2] : []) await prepare(node, Buffer.from(key))
+    const outcome = writer.set(key, 100).then(
+      () => 'ok',
+      (error) => `${error.applied}: ${error.message}`,
+    )
+    await simulation.sleep(50)
+    await other.ask('INCR', key)
+    expect([await other.ask('SET', key, 1), await other.ask('INCR', key)]).toEqual(['OK', 2])
+    await simulation.sleep(250)
+    expect(rounds).toHaveBeenCalled()
+    rounds.mockRestore()
+    return outcome
+  })
+}
+
+test('scenario: the leader does not get to run a set within an attempt: the set succeeds', async () => {
+  expect(await setWhileRoundsLose(false)).toBe('ok')
 })

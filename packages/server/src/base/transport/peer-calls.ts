@@ -35,7 +35,8 @@ export class PeerCalls {
 
   /**
    * @param peer Undefined for a member that was not found yet.
-   * @param timeoutMs The promise settles within this time.
+   * @param timeoutMs The peer's time limit.
+   * @param graceMs How much longer to wait for its answer. The promise settles by then.
    * @throws CassioError of the peer, or CASSIO_TIMEOUT.
    */
   call(
@@ -43,6 +44,7 @@ export class PeerCalls {
     method: ControlMethod,
     params: unknown,
     timeoutMs: number,
+    graceMs = 0,
   ): Promise<unknown> {
     return new Promise((resolve, reject) => {
       if (peer?.isUsable !== true) throw notConnected(peer)
@@ -56,7 +58,7 @@ export class PeerCalls {
         peer.link!.send(MessageType.CALL, body)
       })
       if (!isTaken) throw notConnected(peer)
-      const timer = this.timers.after(timeoutMs, () => {
+      const timer = this.timers.after(timeoutMs + graceMs, () => {
         this.pending.delete(id)
         reject(callFailures.late(peer, timeoutMs))
       })

@@ -17,6 +17,7 @@ import type { PeerLink } from '../../base/transport/peer-link'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import type { Home, HomeRequest, HomeScope } from './home/home'
 import { type CarriedCells, changedIn, type ForwardedMethod } from './home/home-call'
+import { isLateAndUndone } from './proposer/round-work'
 
 /** A client's call that another node may carry out. */
 export interface ForwardedCall {
@@ -265,11 +266,16 @@ export class Forwarder {
     const endMs = time.nowMs + givenMs
     try {
       const answer = await (carried === undefined
-        ? calls.call(node, method, params, givenMs)
+        ? calls.call(node, method, params, givenMs, call.isPlain === true ? GRACE_MS : 0)
         : this.parts.home()!.send(node, { ...carried, method: 'serial', params }, bytes, endMs))
       return { is: 'done', answer }
     } catch (thrown) {
       const error = thrown as CassioError
+      // The next attempt need not be a repeat, which fails if the key has forgotten its past.
+      if (call.isPlain === true && isLateAndUndone(error)) {
+        if (this.leftMs(call) >= ASKED_MS_MIN) return this.askNamed(node, call, params)
+        return { is: 'not-done', error, mayRunHere: false }
+      }
       const isLost = isUnanswered(error.code) && !error.isFinal
       if (isLost) await sleep(ports.timers, Math.max(0, endMs + GRACE_MS - time.refresh()))
       // CASSIO_STAMP_AHEAD may mean that the other node's clock is wrong. For an atomic call, it

@@ -14,6 +14,9 @@ import type { RoundWork } from './round'
  */
 const ELEMENT_BYTES_MAX = 1024 * 1024
 
+/** Other nodes recognise the error by this text, so it must not change. */
+const LATE = 'no majority of the replicas has decided in time'
+
 const NOT_SENT: readonly never[] = Object.freeze([])
 
 /** An operation that is rejected at its deadline. */
@@ -222,8 +225,10 @@ export function forgotten(job: Job): CassioError {
 
 /** Returns the error for an operation whose deadline has passed. */
 export function late(job: Pick<Job, 'mayBeDone' | 'isUndone'>): CassioError {
-  const message = 'no majority of the replicas has decided in time'
-  return new CassioError('CASSIO_TIMEOUT', message, {
-    applied: mayBeDone(job) ? 'unknown' : 'none',
-  })
+  return new CassioError('CASSIO_TIMEOUT', LATE, { applied: mayBeDone(job) ? 'unknown' : 'none' })
+}
+
+/** Whether the error comes from `late`, for an operation that can never take effect. */
+export function isLateAndUndone({ message, applied }: CassioError): boolean {
+  return message === LATE && applied === 'none'
 }
