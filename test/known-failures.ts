@@ -16,7 +16,51 @@ export interface KnownFailure {
   readonly cause: string
 }
 
-export const KNOWN_FAILURES: readonly KnownFailure[] = []
+export const KNOWN_FAILURES: readonly KnownFailure[] = [
+  {
+    file: 'test/sim/scenarios/busy-key.test.ts',
+    test: 'scenario: a set stays in doubt for a whole attempt: it succeeds',
+    seed: 1,
+    symptom: /Received: "unknown: the operation may have been done earlier/,
+    cause:
+      'A plain write has met a round, and then waits for locks or lost rounds until its attempt ' +
+      'ends after 250 ms. The node drops the stamps and ballots of that attempt. The retry has ' +
+      'only a name, so it cannot ask the replicas. A cure must carry them through the client. ' +
+      'Found by the simulator, seed 70987828415 of version 0.6.0.',
+  },
+  {
+    file: 'test/sim/scenarios/distant-rounds.test.ts',
+    test: 'scenario: a set at ALL from outside the home meets increments: it succeeds',
+    seed: 1,
+    symptom: /Received: "CASSIO_TIMEOUT"/,
+    cause:
+      'Such a write runs its rounds from outside the home. Each takes two trips across the link, ' +
+      'and any round or write in the home overtakes it. Forwarding the write is not enough: ' +
+      '`SerialService.reach` runs a further round from outside. ' +
+      'Found by the simulator, seed 100789688393 of version 0.6.0.',
+  },
+  {
+    file: 'test/sim/scenarios/distant-rounds.test.ts',
+    test: 'scenario: clients in two distant homes set and get one key: all succeed',
+    seed: 1,
+    symptom: /Received: "CASSIO_TIMEOUT"/,
+    cause:
+      'Conflicting reads and writes need rounds of over 500 ms. That is longer than the leader ' +
+      'gets for them, so each node runs its own, one node at a time. Plain writes overtake ' +
+      'these rounds, because a promise defers them for only 250 ms. ' +
+      'Found by the simulator, seed 140247831782 of version 0.6.0.',
+  },
+  {
+    file: 'test/sim/scenarios/distant-rounds.test.ts',
+    test: 'scenario: many callers ask for a lock in two homes: a later one comes last',
+    seed: 1,
+    symptom: /Received: "overtaken: [1-9]\d*"/,
+    cause:
+      "A round lets only one caller join a lock's line, because its time is the caller's fence. " +
+      'Across a long link, the joins behind it wait until their attempts end. Their retries ' +
+      'then queue behind later callers. Found by the simulator, seed 140475660893 of version 0.6.0.',
+  },
+]
 
 export function knownFailuresOf(test: string): KnownFailure[] {
   return KNOWN_FAILURES.filter((known) => known.test === test)

@@ -8,7 +8,7 @@ import {
 } from '../../../packages/server/src/replication/paxos/steps/step'
 import { RespClient } from '../../../packages/server/test/protocols/redis/resp-client'
 import { partsOf } from '../../../packages/server/test/replication/transactions/internals'
-import { chooseSeed } from '../../seed'
+import { chooseSeed, testSeeds } from '../../seed'
 import { byTier, deepOnly } from '../../tiers'
 
 let cluster: SimulatedCluster
@@ -170,4 +170,8 @@ async function setWhileRoundsLose(isSent: boolean): Promise<unknown> {
 
 test('scenario: the leader does not get to run a set within an attempt: the set succeeds', async () => {
   expect(await setWhileRoundsLose(false)).toBe('ok')
+})
+
+testSeeds('scenario: a set stays in doubt for a whole attempt: it succeeds', 1, async () => {
+  expect(await setWhileRoundsLose(true)).toBe('ok')
 })
