@@ -48,7 +48,7 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
       'Conflicting reads and writes need rounds of over 500 ms. That is longer than the leader ' +
       'gets for them, so each node runs its own, one node at a time. Plain writes overtake ' +
       'these rounds, because a promise defers them for only 250 ms. ' +
-      'Found by the simulator, seed 140247831782 of version 0.6.0.',
+      'Seed 140247831782 of version 0.6.0 showed it, with further rounds for writes at ONE.',
   },
   {
     file: 'test/sim/scenarios/distant-rounds.test.ts',
