@@ -5,6 +5,7 @@ import {
   kindOfKey,
   STAMP_BYTES,
 } from '@cassiopeia/protocol'
+import { HintedWrites } from '../../../packages/server/src/replication/coordinator/hinted-writes'
 import { WriteCoordinator } from '../../../packages/server/src/replication/coordinator/write-coordinator'
 import { WeakGuard } from '../../../packages/server/src/replication/paxos/acceptor/weak-guard'
 import { SerialService } from '../../../packages/server/src/replication/paxos/serial-service'
@@ -78,6 +79,13 @@ export const SERIAL_BUGS: readonly PlantedBug[] = [
     suites: ['packages/server/test/replication/paxos/write-at-one'],
     tests: 'a read at ALL comes first',
     plant: () => replace(SerialService, 'seesWeakWrites', () => () => false),
+  },
+  {
+    // It takes three cuts in a certain order, and hints that are slower than the read.
+    rig: 'tests',
+    name: 'a read at ALL does not wait for the hints of a write at ONE',
+    suites: ['test/sim/scenarios/hinted-write'],
+    plant: () => replace(HintedWrites, 'awaitAll', () => async () => {}),
   },
   {
     // No workload gives one whole stamp to several values.

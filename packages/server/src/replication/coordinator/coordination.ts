@@ -99,7 +99,7 @@ export class Coordination {
   /** Set once the cluster map is known. */
   view: ClusterView | undefined
   /** Where writes are kept for replicas that missed them. */
-  hints: Pick<Hints, 'keep'> | undefined
+  hints: Pick<Hints, 'keep' | 'hasKeptBy'> | undefined
   /** Returns a member as the source of a read repair: see `StatementRepairs`. */
   sourceAt:
     | ((view: ClusterView, member: number) => { fetch(call: RepairFetch): Promise<RepairCells> })
@@ -113,7 +113,7 @@ export class Coordination {
   private readonly wheel: DeadlineWheel
   private timer: Timer | undefined
   bytes = 0
-  private closed = false
+  closed = false
   private refusal: CassioError | undefined
   private judgedMs = Number.NEGATIVE_INFINITY
 

@@ -7,6 +7,7 @@ import type { Hints } from '../hints/hints'
 import type { LocalReplica } from '../replica/local-replica'
 import type { PartitionAccess } from '../replica/slice'
 import { Coordination, type CoordinationOptions, type CoordinationPorts } from './coordination'
+import { HintedWrites } from './hinted-writes'
 import { MutationCoordinator } from './mutation-coordinator'
 import {
   MutationOperation,
@@ -30,12 +31,14 @@ import { WriteCoordinator } from './write-coordinator'
  *   that decides. Read `write-core.ts` and `read-core.ts` first.
  * - `MutationCoordinator` writes, and `SliceCoordinator` reads, several cells of one partition.
  * - `Coordination` holds what they share: the operations in flight and their deadlines.
+ * - `HintedWrites` lets requests at ALL wait for the hints of writes at ONE.
  * - `RequestGate` makes new requests wait while the node is overloaded.
  */
 export class Coordinator {
   readonly shared: Coordination
   readonly writes: WriteCoordinator
   readonly reads: ReadCoordinator
+  readonly hinted: HintedWrites
   readonly gate: RequestGate
   readonly partitions: PartitionAccess
   readonly slicesAtHand: SlicesAtHand
@@ -68,8 +71,9 @@ export class Coordinator {
         else this.mutations.settle(write)
       },
     )
+    this.hinted = new HintedWrites(this.shared, (write) => this.writes.onClosing(write))
     this.reads = new ReadCoordinator(this.shared)
-    this.writes = new WriteCoordinator(this.shared, this.reads)
+    this.writes = new WriteCoordinator(this.shared, this.reads, this.hinted)
     this.mutations = new MutationCoordinator(this.shared)
     this.slices = new SliceCoordinator(this.shared)
     this.slicesAtHand = new SlicesAtHand(this.shared)
@@ -126,9 +130,10 @@ export class Coordinator {
 
   setSerial(serial: SerialWrites): void {
     this.shared.serial = serial
+    serial.awaitHints = (key, deadlineMs) => this.hinted.awaitAll(key, deadlineMs)
   }
 
-  setHints(hints: Pick<Hints, 'keep'>): void {
+  setHints(hints: Pick<Hints, 'keep' | 'hasKeptBy'>): void {
     this.shared.hints = hints
   }
 

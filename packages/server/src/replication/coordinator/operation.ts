@@ -225,6 +225,8 @@ export class ReadOperation extends Operation {
   keyBytes = 0
   /** How often the read has begun again, because a newer write had overtaken its repair. */
   restarts = 0
+  /** See `HintedWrites`. */
+  hasAwaitedHints = false
 
   copyKey(): Buffer {
     return Buffer.from(this.key.subarray(0, this.keyBytes))

@@ -50,6 +50,7 @@ export type SerialWrites = Pick<
   | 'lookUpCell'
   | 'isReachable'
   | 'awaitCell'
+  | 'awaitHints'
   | 'applyPlain'
   | 'failedWrites'
   | 'longestTripMs'
@@ -93,7 +94,7 @@ function mayForward({ home }: SerialWrites, key: Buffer, level: ConsistencyCode)
   return home?.reachesOutside(key, level) !== true
 }
 
-/** Rule 3 of `weak-writes.ts`. @returns false if too few replicas have answered. Never rejects. */
+/** Rules 3 and 5 of `weak-writes.ts`. @returns false if too few replicas have answered. Never rejects. */
 async function collectWeakWrite(
   serial: SerialWrites,
   key: Buffer,
@@ -102,7 +103,12 @@ async function collectWeakWrite(
 ): Promise<boolean> {
   const cells: (Buffer | undefined)[] = []
   const note = (cell?: Buffer) => cells.push(cell) > 0
-  if (!(await serial.awaitCell(key, level, note, deadlineMs, StepKind.collect))) return false
+  const isAll = level === ConsistencyLevel.ALL
+  const [isCollected] = await Promise.all([
+    serial.awaitCell(key, level, note, deadlineMs, StepKind.collect),
+    isAll && serial.awaitHints(key, deadlineMs),
+  ]).catch(() => [false])
+  if (!isCollected) return false
   const weak = newestWeakWrite(cells, undefined)
   if (!weak || cells.every((cell) => cell && versionOf(cell, 0) >= versionOf(weak, 0))) return true
   return serial.applyPlain(weak, deadlineMs).then(

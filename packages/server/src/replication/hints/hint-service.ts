@@ -128,6 +128,11 @@ class HintService implements Hints {
     for (const { replay } of this.members.values()) replay.wake()
   }
 
+  hasKeptBy(memberId: string, wallMs: number): boolean {
+    const oldestMs = this.members.get(memberId)?.replay.oldestMs
+    return oldestMs !== undefined && oldestMs <= wallMs
+  }
+
   status(): HintStatus {
     const nowMs = this.ports.clock.wallMs()
     const peers: { address: string; bytes: number }[] = []

@@ -54,6 +54,8 @@ export class HintWriter {
   private tail: Tail | undefined
   private readonly fileBytesMax: number
   private writing: Promise<void> | undefined
+  /** When the oldest hint that is being written was stored. */
+  private writingMs: number | undefined
   private gatherTimer: Timer | undefined
   private syncTimer: Timer | undefined
   private pausedUntilMs = Number.NEGATIVE_INFINITY
@@ -74,7 +76,7 @@ export class HintWriter {
 
   /** When the oldest hint that is not in a file was stored; undefined if there is none. */
   get pendingMs(): number | undefined {
-    return (this.full[0] ?? this.gathering)?.keptMs
+    return this.writingMs ?? (this.full[0] ?? this.gathering)?.keptMs
   }
 
   /** Whether no hint waits to be written or is being written. */
@@ -169,6 +171,7 @@ export class HintWriter {
   /** Never rejects. */
   private async writeAll(): Promise<void> {
     for (let batches = this.take(); batches.length > 0; batches = this.take()) {
+      this.writingMs = batches[0]!.keptMs
       const { tail } = this
       const isOpen = tail !== undefined && !tail.isSpoilt && tail.file.bytes < this.fileBytesMax
       if (!isOpen && !this.ledger.holdHeader()) {
@@ -187,6 +190,7 @@ export class HintWriter {
     // Nothing is awaited between the last check for batches and this line, so no hint is missed:
     // the next one starts the timer again.
     this.writing = undefined
+    this.writingMs = undefined
     this.onWritten()
   }
 

@@ -47,6 +47,9 @@ export interface Hints {
   /** Tries to send hints now. Call it when a member may be back, or can accept more. */
   wake(): void
 
+  /** Whether the member may have an unsettled hint that was stored by this wall-clock time. */
+  hasKeptBy(memberId: string, wallMs: number): boolean
+
   status(): HintStatus
 
   /**

@@ -1,11 +1,14 @@
 import type { CassioClient } from '@cassiopeia/client'
 import {
   CELL_STAMP_AT,
+  ConsistencyLevel,
   cellBytes,
+  cellValue,
   isSerial,
   isTombstone,
   keyHash,
   NEVER,
+  NO_STAMP,
   STAMP_BYTES,
   ValueKind,
   WriteMode,
@@ -162,7 +165,11 @@ describe('write at ONE: a round has missed it', () => {
     },
   )
 
-  test('an undecided round has replaced its only copy: it stays', async () => {
+  const change = { tokens: [NO_STAMP], mayRepeat: true, run: () => ({ next: null, result: null }) }
+  test.each<[string, Internal[], Stages]>([
+    ['round', [], { node: NO_HINTS }],
+    ['change', [change], {}],
+  ])('an undecided %s has replaced its only copy: it stays', async (_, tasks, stages) => {
     const write: Step = async (client, cluster) => {
       await setAtOne(client, cluster)
       const { serial, stamper, local, time } = partsOf(cluster, 2)
@@ -175,14 +182,14 @@ describe('write at ONE: a round has missed it', () => {
         newest,
         forgotten: NEVER,
         ballot,
-        tasks: [],
+        tasks,
         wallMs: time.wallMs,
       })
       expect(
         local.write(WriteMode.write, cell, 0, partition, hash, { onWritten() {} }, 0),
       ).toBeUndefined()
     }
-    expect(await valueAfter(round(), { write, read: readAtAll, node: NO_HINTS })).toBe('new')
+    expect(await valueAfter(round(), { ...stages, write, read: readAtAll })).toBe('new')
   })
 
   test('a read at ALL comes first: it returns the write', async () => {
@@ -192,7 +199,7 @@ describe('write at ONE: a round has missed it', () => {
       replica.prepare = () => {}
       return readAtAll(client, cluster)
     }
-    expect(await valueAfter(round(), { read: beforeRescue(read) })).toBe('new')
+    expect(await valueAfter(round(), { read: beforeRescue(read), node: NO_HINTS })).toBe('new')
   })
 
   test.each(['scan', 'keys'] as const)(
@@ -206,7 +213,9 @@ describe('write at ONE: a round has missed it', () => {
           for await (const found of listed) return found
           return 'none'
         })
-      expect(await valueAfter(round(), { write, read: beforeRescue(list) })).toBe('none')
+      expect(await valueAfter(round(), { write, read: beforeRescue(list), node: NO_HINTS })).toBe(
+        'none',
+      )
     },
   )
 
@@ -265,8 +274,58 @@ describe('write at ONE: a failed write has replaced its only copy', () => {
     ['after it was stored', inTurn(setAtOne, pause, fail)],
     ['before it was stored', overtakenTwice],
   ])('%s: a round does not undo it', async (_, write) => {
-    expect(await valueAfter(round(), { write })).toBe('new')
+    expect(await valueAfter(round(), { write, read: readAtAll })).toBe('new')
   })
+
+  test('a read at ALL becomes a round before the hints arrive: it waits for them', async () => {
+    const read: Step = async (_, cluster) => {
+      const { carrier, hints } = partsOf(cluster, 2)
+      const delay = jest.spyOn(carrier, 'isLive').mockReturnValue(false)
+      await cluster.advance(5_000)
+      const { serial, time } = partsOf(cluster, 0)
+      const found = new Promise((resolve, onFailed) => {
+        const onFound = (_: number, cell: Buffer) => resolve(String(cellValue(cell, 0)))
+        const requester = { onFound, onFailed } as Internal
+        readAsSerial(serial, KEY, requester, 0, time.refresh() + 2_000, ConsistencyLevel.ALL)
+      })
+      await cluster.advance(100)
+      delay.mockRestore()
+      hints.wake()
+      return cluster.run(found)
+    }
+    expect(await valueAfter(round(), { write: inTurn(setAtOne, fail), read })).toBe('new')
+  })
+
+  test.each([
+    ['is still on its way to the others', 0],
+    ['has reached the others after a round', 500],
+  ])('it %s: a read at ALL returns it', (_, ms) =>
+    withCluster({ nodes: 3, seed: 7, node: { partitionBits: 10 } }, async (cluster) => {
+      const client = await connectClient(cluster)
+      const redis = await RespClient.dial(cluster, 2)
+      await cluster.run(client.set('k', 'old', { consistency: 'ALL' }))
+      await cluster.run(redis.ask('CASSIO.CONSISTENCY', 'ONE'))
+      const delayed: (() => void)[] = []
+      for (const node of [0, 1]) {
+        const { local } = partsOf(cluster, node)
+        const write = local.write.bind(local)
+        local.write = (mode: WriteMode, cell: Buffer, at: number, ...rest: unknown[]) => {
+          if (mode !== WriteMode.write || isSerial(cell, at)) return write(mode, cell, at, ...rest)
+          const copy = Buffer.from(cell)
+          return void delayed.push(() => write(mode, copy, at, ...rest))
+        }
+      }
+      await cluster.run(redis.ask('SET', 'k', 'new'))
+      await fail(client, cluster)
+      const { replica } = partsOf(cluster, 2).serial.steps.parts
+      jest.spyOn(replica, 'prepare').mockImplementationOnce(() => {})
+      await round()(client, cluster)
+      if (ms > 0) for (const arrive of delayed) arrive()
+      await cluster.advance(ms)
+      expect(await readAtAll(client, cluster)).toBe('new')
+      await cluster.run(client.disconnect())
+    }),
+  )
 
   test('the majority deletes the key: it does not return', async () => {
     const stages = { write: inTurn(setAtOne, fail) }

@@ -111,6 +111,7 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   'serial-look': 'peer',
   'serial-past': 'peer',
   'stamp-rival': 'peer',
+  'deliver-hints': 'peer',
   'serial-many': 'peer',
   'serial-spread': 'peer',
   'serial-turn': 'peer',

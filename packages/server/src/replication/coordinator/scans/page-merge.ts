@@ -205,7 +205,7 @@ export function findDisputedPartitions(
   return disputed
 }
 
-function hasSerialCell({ cells }: PackedPage): boolean {
+export function hasSerialCell({ cells }: PackedPage): boolean {
   for (let at = 0; at < cells.length; at += cellSize(cells, at))
     if (isOrWasSerial(cells, at)) return true
   return false
