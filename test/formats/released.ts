@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path'
 import { brotliDecompressSync } from 'node:zlib'
 import type * as sdk from '@cassiopeia/client'
 
-/** The commits that were released, from 0.1.0 to 0.5.0, each with its highest feature level. */
+/** The commits that were released, from 0.1.0 to 0.6.0, each with its highest feature level. */
 export const RELEASE_LEVELS = Object.freeze({
   '5c8dd95': 0,
   '641741d': 0,
@@ -11,6 +11,7 @@ export const RELEASE_LEVELS = Object.freeze({
   '9d8b6093': 1,
   cd335eaf: 5,
   '0267ff93': 7,
+  '64f81c06': 8,
 })
 export type Release = keyof typeof RELEASE_LEVELS
 export const RELEASES: readonly Release[] = Object.keys(RELEASE_LEVELS) as Release[]
