@@ -28,6 +28,8 @@ export class DiskFaults {
   slowFactor = 1
   /** Each asynchronous read takes this much longer. */
   readDelayMs = 0
+  /** Each asynchronous call stalls with this probability, also on a healthy disk. `clear` keeps it. */
+  stallProbability = 0.001
   private readonly planned: { call: number; fault: DiskFault; permanent: boolean }[] = []
 
   constructor(private readonly random: KeyedRandom) {}

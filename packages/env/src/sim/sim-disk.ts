@@ -11,8 +11,6 @@ import type { SimInode } from './sim-inode'
 
 /** Mean latencies in ms: a page cache for reads and writes, and cached flash for syncs. */
 const latencyMeanMs = { read: 0.02, write: 0.02, sync: 0.5, other: 0.05 } as const
-/** The probability that a call stalls. */
-const stallProbability = 0.001
 const stallMaxMs = 50
 /**
  * Limits a stall on a slow disk. A call keeps its latency when the fault ends, so a longer stall
@@ -266,7 +264,7 @@ export class SimDisk implements Disk {
       : kind === 'read' || kind === 'write'
         ? latencyMeanMs[kind]
         : latencyMeanMs.other
-    const { slowFactor, readDelayMs } = files.faults
+    const { slowFactor, readDelayMs, stallProbability } = files.faults
     const drawn = random.chance(stallProbability) ? random.between(0, stallMaxMs) : 0
     const stall = Math.min(drawn, slowStallMaxMs / slowFactor)
     const delay = kind === 'read' ? readDelayMs : 0
