@@ -16,7 +16,7 @@ const { SimConnection } = load('env/dist/sim/sim-connection')
 
 const IN_FLIGHT = 64
 const REQUESTS = 3 * IN_FLIGHT
-/** One slow message makes all reads in flight ask another replica, so the median counts. */
+/** Background work falls into some rounds, so the median counts. */
 const ROUNDS = 3
 /** All of CQL, but for the loaders that a node begins with. */
 const CQL_MODULE = /\/(packages\/cql|protocols\/cql|services\/tables)\/(?!\w+-loader\.js)/
@@ -85,6 +85,10 @@ function isOfNode() {
 
 async function main() {
   const cluster = await startCluster({ simulated: true, nodes: 3, seed: 1 })
+  // A late message or a stalled disk makes a node seem slow, which moves work to the others.
+  cluster.simulation.setLink({ tailProbability: 0 })
+  for (const node of [0, 1, 2]) cluster.machine(node).disk.faults.stallProbability = 0
+  await cluster.advance(10_000)
   const client = new CassioClient({
     ports: cluster.clientPorts(),
     contactPoints: cluster.contactPoints,

@@ -8,13 +8,13 @@ import { join } from 'node:path'
 
 const COUNTS = {
   set: { messages: 5, socketWrites: 0.26, syncs: 0.16, timers: 0.05, promises: 2.9, heapKib: 17.8 },
-  get: { messages: 3, socketWrites: 0.46, syncs: 0, timers: 0.07, promises: 0.3, heapKib: 11.9 },
+  get: { messages: 3, socketWrites: 0.46, syncs: 0, timers: 0.07, promises: 0.3, heapKib: 12.5 },
   increment: {
     messages: 7,
     socketWrites: 0.96,
     syncs: 0.58,
     timers: 0.08,
-    promises: 35,
+    promises: 36,
     heapKib: 72,
   },
   transaction: {
@@ -22,17 +22,17 @@ const COUNTS = {
     socketWrites: 2.5,
     syncs: 1.8,
     timers: 2.2,
-    promises: 194,
+    promises: 198,
     heapKib: 368,
   },
-  insert: { messages: 4, socketWrites: 0.3, syncs: 0.19, timers: 0.02, promises: 6.5, heapKib: 32 },
+  insert: { messages: 4, socketWrites: 0.3, syncs: 0.19, timers: 0.02, promises: 6.5, heapKib: 34 },
   select: { messages: 2, socketWrites: 0.35, syncs: 0, timers: 0.02, promises: 4.2, heapKib: 29 },
   condition: {
     messages: 15.5,
-    socketWrites: 3.4,
-    syncs: 1.4,
+    socketWrites: 2.8,
+    syncs: 1,
     timers: 1,
-    promises: 98,
+    promises: 94,
     heapKib: 167,
   },
 }

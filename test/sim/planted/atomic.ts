@@ -6,6 +6,7 @@ import {
   stampText,
   WriteMode,
 } from '@cassiopeia/protocol'
+import { PeerLink } from '../../../packages/server/src/base/transport/peer-link'
 import { ReadRepairs } from '../../../packages/server/src/replication/coordinator/read-repairs'
 import {
   WriteCore,
@@ -13,7 +14,6 @@ import {
 } from '../../../packages/server/src/replication/coordinator/write-core'
 import { SerialReplica } from '../../../packages/server/src/replication/paxos/acceptor/serial-replica'
 import type { Task } from '../../../packages/server/src/replication/paxos/operations/advance'
-import { Hedges } from '../../../packages/server/src/replication/paxos/proposer/hedges'
 import {
   type LastCell,
   LastCells,
@@ -69,7 +69,7 @@ export const ATOMIC_BUGS: readonly PlantedBug[] = [
     name: 'a silent replica keeps its place, and a spare one answers each step late',
     suites: ['packages/server/test/replication/paxos/proposer/hedges'],
     tests: 'falls silent',
-    plant: () => replace(Hedges, 'onLate', () => () => {}),
+    plant: () => replaceGetter(PeerLink, 'unusualMs', () => () => 0),
   },
   {
     // Seeds show it too seldom: rounds of two nodes must meet, which the key's leader mostly

@@ -216,7 +216,8 @@ scenario('a node with a fast clock keeps a failed write: a later commit stays', 
   cluster.skewClock(0, 400)
   const outcomes = new Set<string>()
   for (const i of range(9)) {
-    await sleep(3_000)
+    // The client avoids a node for some seconds after its pause.
+    await sleep(12_000)
     cluster.partition([[0], [1, 2]])
     await client
       .set(`skewed:${i}`, 'old', { timeoutMs: 30 })

@@ -10,6 +10,7 @@ import {
   VALUE_BYTES_MAX,
   type Welcome,
 } from '@cassiopeia/protocol'
+import { NodeDelays } from '../dispatch/node-delays'
 import type { Attempt } from '../dispatch/operation'
 import type { Listeners, NodeEvent } from '../events'
 import type { CredentialSource } from './credential-source'
@@ -80,6 +81,7 @@ export class ConnectionPool implements ConnectionOwner {
   /** Receives the events that the application can listen to with `client.on`. */
   onEvent: Listeners['emit'] | undefined
   readonly login: LoginState
+  readonly delays = new NodeDelays()
   private readonly nodes = new Map<string, PoolNode>()
   private readonly nodeOf = new Map<NodeConnection, PoolNode>()
   private members: readonly ClusterMember[] = []
@@ -292,6 +294,8 @@ export class ConnectionPool implements ConnectionOwner {
     if (connection.isEncrypted) node.hasHadTls = true
     this.login.onLoggedIn()
     this.source?.onAccepted(connection.security)
+    // On a new connection, the node reports its lag only if it has one.
+    this.onLag(connection, 0)
     if (connection === node.successor) {
       this.succeed(node, connection)
       return
@@ -377,9 +381,15 @@ export class ConnectionPool implements ConnectionOwner {
     for (const connection of this.nodeOf.keys()) connection.onWake()
   }
 
-  onAlive(connection: NodeConnection): void {
+  onLag(connection: NodeConnection, lagMs: number): void {
+    const node = this.nodeOf.get(connection)
+    if (node !== undefined) this.delays.onLag(node.delay, lagMs, this.near)
+  }
+
+  onAlive(connection: NodeConnection, pingMs: number): void {
     const node = this.nodeOf.get(connection)
     if (node === undefined) return
+    this.delays.onPong(node.delay, pingMs, this.near)
     node.failures = 0
     node.hybrid = connection.hybrid
     node.clock = connection

@@ -28,6 +28,7 @@ import {
   PROTOCOL_VERSION,
   pack,
   RemoteClock,
+  readLagMs,
   readUint32,
   unpack,
   VALUE_BYTES_MAX,
@@ -59,7 +60,9 @@ const EARLY_BYTES = 16 * 1024
 export interface ConnectionOwner {
   onReady(connection: NodeConnection, welcome: Welcome): void
   /** The node has answered a PING, so it is working, and not just accepting connections. */
-  onAlive(connection: NodeConnection): void
+  onAlive(connection: NodeConnection, pingMs: number): void
+  /** The node has reported its lag: see `lag.ts`. */
+  onLag(connection: NodeConnection, lagMs: number): void
   /** The node has reported its clocks again after this process was suspended ("slept"). */
   onReadingRenewed(): void
   /** There is output to send with `flush`. This is called only once between two flushes. */
@@ -187,6 +190,7 @@ export class NodeConnection implements NodeHealth, NodeClock {
       knowsLeaving: true,
       knowsOverdue: true,
       knowsOmitted: true,
+      knowsLag: true,
     }
     const hello = { protocol: PROTOCOL_VERSION, role: 'client', nonce, ...abilities } as const
     this.handshake = security.handshake(hello)
@@ -515,6 +519,9 @@ export class NodeConnection implements NodeHealth, NodeClock {
       case MessageType.PONG:
         this.onPong(buffer, from, to)
         return
+      case MessageType.LAG:
+        this.owner.onLag(this, readLagMs(buffer, from, to))
+        return
       case MessageType.PING:
         if (to - from === 8) this.answerPing(buffer, from, to)
         return
@@ -553,7 +560,7 @@ export class NodeConnection implements NodeHealth, NodeClock {
     this.roundTripMs = Math.min(this.lastPingMs, tookMs)
     this.lastPingMs = tookMs
     this.observeHybrid(hybridMs, this.pingSentMs)
-    this.owner.onAlive(this)
+    this.owner.onAlive(this, tookMs)
     this.observeRemote(remoteMs)
     if (this.awaitsReading && !this.pongDoubted) {
       this.awaitsReading = false

@@ -1,5 +1,6 @@
 import type { Timer } from '@cassiopeia/env'
 import { type CassioError, type HostPort, parseAddress } from '@cassiopeia/protocol'
+import { NodeDelay } from '../dispatch/node-delays'
 import type { Routable } from '../dispatch/routing-policy'
 import type { NodeClock } from './fixed-deadline'
 import type { NodeConnection } from './node-connection'
@@ -29,6 +30,7 @@ export class PoolNode implements Routable {
   /** Whether the node has used TLS. If so, a claim to have no TLS counts as a downgrade attack. */
   hasHadTls = false
   redial: Timer | undefined
+  readonly delay = new NodeDelay()
 
   constructor(
     /** HOST:PORT. */

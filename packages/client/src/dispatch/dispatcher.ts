@@ -46,6 +46,7 @@ import {
   ATTEMPT_GRACE_MS,
   ATTEMPT_MIN_MS,
   actionAfter,
+  atomicAttemptMs,
   attemptLife,
   CLOCKS_SETTLE_MS,
   lacksReplicas,
@@ -59,7 +60,7 @@ import {
   windowWaitMsMax,
 } from './retry-policy'
 import { RouteTable } from './route-table'
-import { chooseNode, isFirstRate } from './routing-policy'
+import { chooseNode, isFirstRate, isSlow } from './routing-policy'
 import { answerWaitMs, nextWakeMs } from './wake-policy'
 
 /**
@@ -373,9 +374,10 @@ export class Dispatcher implements PoolOwner, OrderOwner {
     const { writeLatencyMs, inFlightBytes } = connection
     const leftMs = deadlineMs - nowMs
     const travelMs = travelTime(inFlightBytes)
-    // If an atomic operation is repeated late, a node may be unable to tell whether it was already
-    // done. So such operations get fewer, longer attempts.
-    const lifeMs = operation.isSerial ? Math.max(attemptTimeoutMs, leftMs / 4) : attemptTimeoutMs
+    const usualMs = this.pool.ready.length > 1 ? attempt.node.delay.callMs : leftMs
+    const lifeMs = operation.isSerial
+      ? atomicAttemptMs(leftMs, attemptTimeoutMs, usualMs)
+      : attemptTimeoutMs
     attempt.deadlineMs = operation.hasOneAttempt
       ? nowMs + attemptLife(leftMs, lifeMs, writeLatencyMs, sentCount, travelMs)
       : deadlineMs
@@ -420,6 +422,7 @@ export class Dispatcher implements PoolOwner, OrderOwner {
       }
       const answer = readAnswer(operation.shape, operation.key, type, buffer, from, to)
       connection.observeLatency(attempt, nowMs)
+      this.noteDelay(attempt, nowMs)
       this.answeredAtMs = nowMs
       if (isContended(type, buffer, from)) this.contendedAtMs = nowMs
       if (operation.key !== undefined) this.admission.observeAnswer(to - from)
@@ -561,7 +564,7 @@ export class Dispatcher implements PoolOwner, OrderOwner {
     const { hash, keyspace } = operation
     const replicas = this.routesToReplicas ? this.routes.nodesFor(hash, keyspace) : []
     const near =
-      replicas.length > 1 && this.prefers(replicas[0]!, operation, nowMs)
+      replicas.length > 1 && this.prefers(replicas, operation, nowMs)
         ? replicas[0]
         : chooseNode(replicas, this.pool.near, operation, this.turn, nowMs)
     if (this.datacenters === undefined) return near
@@ -572,13 +575,14 @@ export class Dispatcher implements PoolOwner, OrderOwner {
    * Whether a call goes to its key's first replica. Nodes would forward an atomic write there, and
    * plain writes do not conflict if one node stamps them all.
    */
-  private prefers(leader: PoolNode, operation: Operation, nowMs: number): boolean {
+  private prefers(replicas: readonly PoolNode[], operation: Operation, nowMs: number): boolean {
+    const leader = replicas[0]!
     const gains = operation.isWrite
       ? this.writesToLeaders &&
         nowMs - this.contendedAtMs < AFFINITY_MS &&
         !leader.isAtCapacity(nowMs)
       : operation.hasLeader
-    return gains && isFirstRate(leader, operation, nowMs)
+    return gains && isFirstRate(leader, operation, nowMs) && !isSlow(leader, replicas)
   }
 
   /**
@@ -724,6 +728,7 @@ export class Dispatcher implements PoolOwner, OrderOwner {
     if (operation.isDone) return
     operation.end(attempt)
     if (isSent) operation.note(node.address, error)
+    if (isSent) this.noteDelay(attempt, attempt.sentMs + this.settings.attemptTimeoutMs)
     if (isSent && operation.mayChange) operation.mayBeApplied = true
     if (operation.hasOneAttempt && isSent) this.waitOut(attempt, nowMs)
     else if (operation.isOnce && isSent) this.fail(operation, operation.failureFrom(error))
@@ -744,6 +749,10 @@ export class Dispatcher implements PoolOwner, OrderOwner {
     else this.pause(operation, 'pause', nowMs)
   }
 
+  private noteDelay({ operation, node, sentMs }: Attempt, untilMs: number): void {
+    if (!operation.isLongPoll) this.pool.delays.onCall(node.delay, untilMs - sentMs)
+  }
+
   private setAlarm(operation: Operation, nowMs: number): void {
     this.alarm.set(operation, nextWakeMs(operation, this.settings.hedgeAfterMs, nowMs), nowMs)
   }
@@ -756,6 +765,7 @@ export class Dispatcher implements PoolOwner, OrderOwner {
     } else if (newest === undefined || nowMs >= deadlineMs + ATTEMPT_GRACE_MS) {
       this.fail(operation, expiredError(operation.carrier ?? operation, this.pool))
     } else if (newest.isSent) {
+      this.noteDelay(newest, nowMs)
       if (operation.hasOneAttempt) this.wakeWrite(operation, newest, nowMs)
       else this.wakeRead(operation, newest, nowMs)
     }

@@ -23,6 +23,9 @@ export const READ_ATTEMPTS_MAX = 3
 /** Multiples of the usual latency after which a read is hedged, or a write's attempt is late. */
 const HEDGE_LATENCIES = 4
 const ATTEMPT_LATENCIES = 10
+/** An atomic operation's attempt is late after both of these multiples. */
+const ATOMIC_TIMEOUTS = 3
+const ATOMIC_LATENCIES = 100
 /** Up to this many bytes get no extra travel time. Further bytes are assumed to move at 1 MB/s. */
 const QUICK_BYTES = 64 * 1024
 const LINK_BYTES_PER_MS = 1_000
@@ -122,6 +125,17 @@ export function attemptLife(
 ): number {
   const life = Math.max(attemptTimeoutMs, ATTEMPT_LATENCIES * usualMs) * 2 ** earlier + travelMs
   return leftMs < life + 2 * ATTEMPT_GRACE_MS ? leftMs : life
+}
+
+/**
+ * Replaces `attemptTimeoutMs` for an atomic operation. If such an operation is repeated late, a node
+ * may be unable to tell whether it was already done, so it gets fewer, longer attempts. But later
+ * calls on its key wait behind it, so a node that is usually quick is left within a second.
+ * @param usualMs How long the node's calls take; `leftMs` if there is no other node to go to.
+ */
+export function atomicAttemptMs(leftMs: number, attemptTimeoutMs: number, usualMs: number): number {
+  const patienceMs = Math.max(ATOMIC_TIMEOUTS * attemptTimeoutMs, ATOMIC_LATENCIES * usualMs)
+  return Math.max(attemptTimeoutMs, Math.min(leftMs / 4, patienceMs))
 }
 
 /**

@@ -10,6 +10,8 @@ export interface Routable {
   readonly isReady: boolean
   /** How many requests the node was given and has not answered yet. */
   readonly inFlight: number
+  /** How long a call would probably take, in milliseconds; 0 if unknown. */
+  readonly delay: { readonly ms: number }
   /** False if the node owes an answer and has sent nothing lately. */
   isResponsive(nowMs: number): boolean
   /** Whether a message of this size still fits in the node's send buffer. */
@@ -32,8 +34,8 @@ export interface RoutableRequest<T> {
 /**
  * Chooses the best replica, or the best of all nodes if every replica is unavailable, silent or has
  * failed this request. The criteria, in order: the node is responsive; it has not failed this
- * request; it has the fewest requests in flight. Every node can coordinate, but a replica saves a
- * hop.
+ * request; it has the fewest requests in flight, plus its `handicap`. Every node can coordinate,
+ * but a replica saves a hop.
  * @param turn A number that rises with each request, so that equally good nodes take turns.
  * @returns undefined when no node is ready, has space in its send buffer and may be asked.
  */
@@ -60,16 +62,47 @@ function bestOf<T extends Routable>(
   const count = nodes.length
   let best: T | undefined
   let bestRank = Number.POSITIVE_INFINITY
+  let bestLoad = 0
+  const quickestMs = quickestOf(nodes)
   for (let i = 0; i < count; i += 1) {
     const node = nodes[(turn + i) % count]!
     if (!node.isReady || !node.canBuffer(request.bytes)) continue
     const nodeRank = rank(node, request, nowMs)
     if (nodeRank > bestRank || nodeRank === Number.POSITIVE_INFINITY) continue
-    if (nodeRank === bestRank && node.inFlight >= best!.inFlight) continue
+    const load = node.inFlight + handicap(node, quickestMs)
+    if (nodeRank === bestRank && load >= bestLoad) continue
     best = node
     bestRank = nodeRank
+    bestLoad = load
   }
   return best
+}
+
+/** Nodes take turns while their delays differ by less than this factor. */
+const EQUAL_FACTOR = 2
+/** Each further multiple of the shortest delay counts as this many requests in flight. */
+const HANDICAP_REQUESTS = 32
+
+/**
+ * Returns how many requests in flight a node's slowness counts as. Without it, a slow node would get
+ * a call whenever it has none. It is finite, so a slow node still helps when the others are swamped.
+ */
+function handicap({ delay }: Routable, quickestMs: number): number {
+  return Math.max(0, delay.ms / quickestMs - EQUAL_FACTOR) * HANDICAP_REQUESTS
+}
+
+function quickestOf(nodes: readonly Routable[]): number {
+  let quickestMs = Number.POSITIVE_INFINITY
+  for (const { isReady, delay } of nodes) {
+    const { ms } = delay
+    if (isReady && ms > 0 && ms < quickestMs) quickestMs = ms
+  }
+  return quickestMs
+}
+
+/** Whether a node is so much slower than others that even its own keys are better served there. */
+export function isSlow(node: Routable, others: readonly Routable[]): boolean {
+  return node.delay.ms > 2 * EQUAL_FACTOR * quickestOf(others)
 }
 
 /** 0 is best; Infinity means that the node must not be asked. */

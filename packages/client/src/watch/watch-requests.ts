@@ -15,7 +15,7 @@ import {
 import type { PoolNode } from '../connection/pool-node'
 import { retryAfterProcessPause } from '../connection/process-pause'
 import type { Caller } from '../dispatch/caller'
-import { ANY_NODE } from '../dispatch/routing-policy'
+import { ANY_NODE, isSlow } from '../dispatch/routing-policy'
 import { notify } from '../events'
 import { abortedError, explainUnsupported } from '../failures'
 
@@ -114,7 +114,7 @@ export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
     for (let isReported = false; ; ) {
       let failure: unknown
       try {
-        if (this.hasLeftDatacenter) this.node = undefined
+        if (this.hasLeftDatacenter || this.isOnSlowNode) this.node = undefined
         this.node ??= this.chooseNode()
         if (this.node !== undefined) {
           const answer = await this.poll(this.node)
@@ -191,6 +191,17 @@ export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
     return !this.caller.session.dispatcher().pool.near.includes(this.node)
   }
 
+  private get isOnSlowNode(): boolean {
+    const { near } = this.caller.session.dispatcher().pool
+    return this.node !== undefined && isSlow(this.node, this.supportedAmong(near))
+  }
+
+  private supportedAmong(nodes: readonly PoolNode[]): readonly PoolNode[] {
+    const supported = nodes.filter((node) => !this.unsupported.has(node))
+    // If all nodes are older ones, try them again: they may have been upgraded.
+    return supported.length > 0 ? supported : nodes
+  }
+
   /** Marks the node as too old, and moves the watch away if another connected node may be newer. */
   private avoid(node: PoolNode): void {
     this.unsupported.add(node)
@@ -198,7 +209,7 @@ export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
     if (ready.some((each) => !this.unsupported.has(each))) this.node = undefined
   }
 
-  /** Picks a random node, preferably in the client's datacenter, and makes a new watch id. */
+  /** Picks a random node that is not slow, preferably in the client's datacenter, and makes a new watch id. */
   private chooseNode(): PoolNode | undefined {
     const { session } = this.caller
     const { pool } = session.dispatcher()
@@ -207,10 +218,8 @@ export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
     const isNear = isLocal || pool.near.some((node) => node.isResponsive(clock.monotonicMs()))
     const isWaitingForNear = pool.near.length === 0 && pool.isDiallingNear
     if (!isNear && !isWaitingForNear) pool.locality?.reachOut()
-    const nodes = isNear ? pool.near : pool.ready
-    const supported = nodes.filter((node) => !this.unsupported.has(node))
-    // If all nodes are older ones, try them again: they may have been upgraded.
-    const ready = supported.length > 0 ? supported : nodes
+    const supported = this.supportedAmong(isNear ? pool.near : pool.ready)
+    const ready = supported.filter((node) => !isSlow(node, supported))
     this.id = random.bytes(16).toString('hex')
     this.answered = 0
     return ready[Math.floor(random.unit() * ready.length)]

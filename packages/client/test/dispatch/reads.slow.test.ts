@@ -32,7 +32,8 @@ describe('client: reads', () => {
       times.push(ms)
     }
     const slow = times.filter((ms) => ms > 5)
-    expect(slow.length).toBeGreaterThanOrEqual(2)
+    // The client avoids that node afterwards.
+    expect(slow).toHaveLength(1)
     for (const ms of slow) {
       expect(ms).toBeGreaterThan(50)
       expect(ms).toBeLessThan(75)
@@ -88,14 +89,14 @@ describe('client: reads', () => {
     expect((await world.timed(() => client.getMany(keys(900)))).ms).toBeLessThan(10)
   })
 
-  it('client: a paused node resumes: is asked again', async () => {
+  it('client: a paused node resumes: is asked again after some quick pings', async () => {
     const world = await World.make()
     const client = await world.connected()
     world.process('n2').pause()
     await world.run(client.getMany(keys(100)))
     await world.simulation.advance(4_000)
     world.process('n2').resume()
-    await world.simulation.advance(100)
+    await world.simulation.advance(12_000)
     const before = world.node('n2').ofType(GET).length
     await world.run(client.getMany(keys(100)))
     expect(world.node('n2').ofType(GET).length).toBeGreaterThan(before + 20)

@@ -9,12 +9,14 @@ function node(name: string, change: Partial<Record<keyof Routable, unknown>> = {
     name,
     isReady: true,
     inFlight: 0,
+    delay: { ms: 1 },
     isResponsive: () => true,
     canBuffer: () => true,
     ...change,
   } as TestNode
 }
 
+const slow = { delay: { ms: 10 } }
 const silent = { isResponsive: () => false }
 
 describe('routing policy', () => {
@@ -34,6 +36,22 @@ describe('routing policy', () => {
     ['nobody ready', [node('a', { isReady: false })], [], {}, undefined],
     ['no room', [node('a', { canBuffer: () => false })], [node('b')], {}, 'b'],
     ['the least loaded', [node('a', { inFlight: 2 }), node('b', { inFlight: 1 })], [], {}, 'b'],
+    ['a busy node before a slow one', [node('a', slow), node('b', { inFlight: 99 })], [], {}, 'b'],
+    [
+      'a slow node before a swamped one',
+      [node('a', slow), node('b', { inFlight: 999 })],
+      [],
+      {},
+      'a',
+    ],
+    ['a slow replica before a stranger', [node('a', slow)], [node('b')], {}, 'a'],
+    [
+      'an unmeasured node is not the measure',
+      [node('a', slow), node('b', { delay: { ms: 0 } })],
+      [],
+      {},
+      'a',
+    ],
     ['a busy replica before an idle stranger', [node('a', { inFlight: 9 })], [node('b')], {}, 'a'],
     ['a stranger before a silent replica', [node('a', silent)], [node('b')], {}, 'b'],
     ['a silent replica before nothing', [node('a', silent)], [node('b', silent)], {}, 'a'],

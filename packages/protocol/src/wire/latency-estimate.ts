@@ -19,6 +19,11 @@ export class LatencyEstimate {
   private sentAtMs = 0
   private ignoredLast = false
 
+  /** How long the timed request has been waiting; 0 if there is none. */
+  waitedMs(nowMs: number): number {
+    return this.requestId === undefined ? 0 : nowMs - this.sentAtMs
+  }
+
   onAsked(requestId: number, nowMs: number): void {
     if (this.requestId !== undefined && nowMs - this.sentAtMs < SILENCE_MS) return
     this.requestId = requestId
@@ -28,15 +33,17 @@ export class LatencyEstimate {
   /**
    * A single late answer is ignored, because the process may have been stopped for a while. If the
    * next one is late as well, it counts.
+   * @returns how long the answer has taken; undefined if its request was not timed.
    */
-  onAnswer(requestId: number, nowMs: number): void {
-    if (requestId !== this.requestId) return
+  onAnswer(requestId: number, nowMs: number): number | undefined {
+    if (requestId !== this.requestId) return undefined
     this.requestId = undefined
     const tookMs = nowMs - this.sentAtMs
     const isLate = this.usualMs > 0 && tookMs > LATE_FACTOR * this.usualMs
     this.ignoredLast = isLate && !this.ignoredLast
-    if (this.ignoredLast) return
+    if (this.ignoredLast) return tookMs
     this.usualMs += (tookMs - this.usualMs) * (this.usualMs === 0 ? 1 : NEWEST_SHARE)
+    return tookMs
   }
 
   /** Stops timing a request whose answer would not show the usual time. */

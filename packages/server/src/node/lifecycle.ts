@@ -6,6 +6,7 @@ import {
   FeatureLevel,
   featureLevelOf,
   type JoinParams,
+  LAG_MS_MAX,
   parseAddress,
 } from '@cassiopeia/protocol'
 import type { Counters } from '../base/common/counters'
@@ -40,6 +41,9 @@ import type { TableLoader } from '../services/tables/table-loader'
 import { loadRejoin, type NodeParts } from './node-parts'
 import type { NodeServices } from './node-services'
 
+/** The lag is measured whenever other work wakes the node, which heartbeats do five times a second. */
+const LAG_PACE = { intervalMs: () => 100, toleranceMs: 1_000 }
+
 /** Starts a node's services, and stops them in an order that loses nothing it has acknowledged. */
 export class Lifecycle {
   /** See `Node.formed`. */
@@ -51,6 +55,7 @@ export class Lifecycle {
   private isOldCopy = false
   private settleFormed!: { resolve(map: ClusterMap): void; reject(error: CassioError): void }
   private regularWork: Timer | undefined
+  private lagWork: Timer | undefined
   private closing: Promise<void> | undefined
   private failed = false
   /** Whether the cluster has removed this node, or does not let it join. */
@@ -103,8 +108,17 @@ export class Lifecycle {
       tls,
       selfRepair,
     })
+    this.lagWork = regular.add({ ...LAG_PACE, run: (lateMs) => this.measureLag(lateMs) })
     void this.join()
     if (settings.sql) this.formed.then(() => sql.load().keepOpen()).catch(() => {})
+  }
+
+  private measureLag(lateMs: number): void {
+    const { store, stamper } = this.parts
+    const { membership, lag } = this.services
+    if (membership.view === undefined) return
+    const diskMs = store.diskFull ? LAG_MS_MAX : Math.max(store.recentSyncMs, stamper.diskDelayMs)
+    lag.tick(membership.view, diskMs, lateMs)
   }
 
   /** Called with each cluster map that the node begins to use. */
@@ -185,6 +199,7 @@ export class Lifecycle {
     services.gossipService.close()
     services.redis.remoteSubscribers.close()
     this.regularWork?.cancel()
+    this.lagWork?.cancel()
     services.coordinator.close()
     transactions.close()
     const promisesKept = serial.close()

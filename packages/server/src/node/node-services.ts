@@ -10,6 +10,7 @@ import { AccessControl } from '../cluster/access/access-control'
 import type { GossipCore } from '../cluster/gossip/gossip-core'
 import { GossipService, gossipCoreFor } from '../cluster/gossip/gossip-service'
 import { MemberLoads } from '../cluster/gossip/member-loads'
+import { LagMeter } from '../cluster/health/lag-meter'
 import { unreadiness } from '../cluster/health/readiness'
 import { MembersService } from '../cluster/members/members-service'
 import { PeerCertificates } from '../cluster/members/peer-certificates'
@@ -74,6 +75,7 @@ interface Cluster {
   readonly gossipService: GossipService
   readonly members: MembersService
   readonly loads: MemberLoads
+  readonly lag: LagMeter
   readonly reports: NodeReports
   readonly regular: SharedTimer
 }
@@ -291,7 +293,18 @@ function connectCluster(
     settings.tlsPeers === 'certificate'
       ? new PeerCertificates({ tls: parts.tls!, membership, calls, nodeId: identity.nodeId })
       : undefined
-  return { membership, gossip, gossipService, members, loads, reports, regular, peerCertificates }
+  const lag = new LagMeter()
+  return {
+    membership,
+    gossip,
+    gossipService,
+    members,
+    loads,
+    lag,
+    reports,
+    regular,
+    peerCertificates,
+  }
 }
 
 function connectKeyServices(

@@ -253,6 +253,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
   /** Opens the session of a native connection. @param login Absent if it used the secret. */
   adopt(link: Link, hello: Hello, login?: Login): LinkOwner {
     this.logConnection(hello.role === 'peer' ? 'peer' : 'native', link.connection, login?.user)
+    if (hello.knowsLag === true) link.lag = this.services.lag
     const session = this.openSession(link, hello, login)
     return this.parts.tracing?.observe(link, session, hello.role === 'peer') ?? session
   }

@@ -416,8 +416,11 @@ function sizeOf(buffers: readonly Buffer[]): number {
 
 /** `SyncTimes` remembers a duration for at least this long, and at most twice as long. */
 const WINDOW_MS = 30_000
-/** `SyncTimes` takes the mean over this long. */
-const MEAN_WINDOW_MS = 1_000
+
+/** `SyncTimes` has no average after this long without a write. */
+const IDLE_MS = 1_000
+/** The weight of the newest write or sync in the moving average. */
+const NEWEST_SHARE = 1 / 8
 
 /** Measures the recent writes and syncs of the log. Pure: the caller passes monotonic times. */
 export class SyncTimes {
@@ -426,10 +429,8 @@ export class SyncTimes {
   private windowFromMs = 0
   private longestMs = 0
   private longestBeforeMs = 0
-  private meanFromMs = 0
-  private count = 0
-  private sumMs = 0
-  private meanBeforeMs = 0
+  private averageMs = 0
+  private notedMs = 0
 
   begin(nowMs: number): void {
     this.running.push(nowMs)
@@ -445,33 +446,24 @@ export class SyncTimes {
   note(begunMs: number, nowMs: number): void {
     this.turnWindow(nowMs)
     this.longestMs = Math.max(this.longestMs, nowMs - begunMs)
-    this.count += 1
-    this.sumMs += nowMs - begunMs
+    this.averageMs += (nowMs - begunMs - this.averageMs) * NEWEST_SHARE
+    this.notedMs = nowMs
+  }
+
+  /** The moving average, or the time of an unfinished write if longer. 0 after an idle second. */
+  recentMs(nowMs: number): number {
+    const averageMs = nowMs - this.notedMs < IDLE_MS ? this.averageMs : 0
+    return Math.max(averageMs, nowMs - Math.min(nowMs, ...this.running))
   }
 
   /** The longest write or sync of the last 30 to 60 seconds, including unfinished ones. */
   slowestMs(nowMs: number): number {
     this.turnWindow(nowMs)
-    return Math.max(this.longestMs, this.longestBeforeMs, this.runningMs(nowMs))
-  }
-
-  /** The mean time in the last second, or that of an unfinished write if longer. 0 without any. */
-  recentMs(nowMs: number): number {
-    this.turnWindow(nowMs)
-    return Math.max(this.meanBeforeMs, this.runningMs(nowMs))
-  }
-
-  private runningMs(nowMs: number): number {
-    return nowMs - Math.min(nowMs, ...this.running)
+    const runningMs = nowMs - Math.min(nowMs, ...this.running)
+    return Math.max(this.longestMs, this.longestBeforeMs, runningMs)
   }
 
   private turnWindow(nowMs: number): void {
-    if (nowMs - this.meanFromMs >= MEAN_WINDOW_MS) {
-      this.meanBeforeMs = this.sumMs / Math.max(1, this.count)
-      this.count = 0
-      this.sumMs = 0
-      this.meanFromMs = nowMs
-    }
     const elapsedMs = nowMs - this.windowFromMs
     if (elapsedMs < WINDOW_MS) return
     this.longestBeforeMs = elapsedMs < 2 * WINDOW_MS ? this.longestMs : 0

@@ -62,7 +62,6 @@ export function statsOf(engine: StatsSources): StoreStats {
     reads: engine.reads,
     syncs: log.syncs,
     slowestSyncMs: log.slowestSyncMs,
-    recentSyncMs: log.recentSyncMs,
     bytesTaken: committer.bytesTaken,
     bytesLogged: log.written,
     bytesFlushed: flusher.bytesFlushed,

@@ -25,11 +25,11 @@ test('sync times: quick syncs that always overlap: do not count as one slow sync
   expect(times.slowestMs(20_000)).toBe(15)
 })
 
-test('sync times: the recent time is the mean of the last second, or that of a running sync', () => {
+test('sync times: the recent time is a moving average, or that of a running sync', () => {
   const times = new SyncTimes()
-  times.note(5_000, 5_010)
-  times.note(5_500, 5_530)
-  expect(times.recentMs(6_100)).toBe(20)
+  times.note(5_000, 5_064)
+  times.note(5_500, 5_524)
+  expect(times.recentMs(6_100)).toBe(10)
   expect(times.recentMs(7_100)).toBe(0)
   times.begin(7_200)
   expect(times.recentMs(7_500)).toBe(300)

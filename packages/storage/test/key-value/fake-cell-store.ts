@@ -37,6 +37,7 @@ const RANGE_KEYS = 20
 /** A simple `CellStore` over a Map. The writes of one turn settle together one turn later. */
 export class FakeCellStore implements CellStore {
   readonly diskFull = false
+  readonly recentSyncMs = 0
   readonly isDiskLow = false
   readonly stored = new Map<string, Stored>()
   /** All accepted cells, in order. */

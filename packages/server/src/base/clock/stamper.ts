@@ -84,6 +84,7 @@ export class Stamper {
   private readonly slew = new ClockSlew()
   private readonly check: ClockCheck
   private writing: Promise<void> | undefined
+  private writingSinceMs = 0
   /** The last reservation could not be written, because the disk is full. It is being retried. */
   private isDiskFull = false
   /** The wall clock's time minus the monotonic clock's, at the last comparison. */
@@ -213,6 +214,12 @@ export class Stamper {
   whenReady(run: () => void): void {
     this.waiting.push(run)
     void this.reserve()
+  }
+
+  /** How long the disk has been writing the next reservation. Infinite if the disk is full. */
+  get diskDelayMs(): number {
+    if (this.isDiskFull) return Number.POSITIVE_INFINITY
+    return this.writing === undefined ? 0 : this.ports.clock.monotonicMs() - this.writingSinceMs
   }
 
   /** The time of the latest stamp that was issued or seen, or the stamp time if that is later. */
@@ -509,6 +516,7 @@ export class Stamper {
     const dueMs = this.reservationDue()
     if (dueMs === undefined) return
     invariant(dueMs > this.clock.frontMs, 'a reservation lies ahead of all stamps')
+    this.writingSinceMs = this.ports.clock.monotonicMs()
     this.writing = this.grant(dueMs)
     try {
       await this.writing

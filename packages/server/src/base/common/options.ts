@@ -307,7 +307,7 @@ export interface NodeOptions {
    * wait may be longer: twice its usual response time. 1 to 60,000; default 100.
    */
   readonly hedgeMaxMs?: number | undefined
-  /** Percentage of reads below QUORUM that are compared in the background. 0 to 100; default 10. */
+  /** Percentage of reads below QUORUM that are compared in the background. 0 to 100; default 0. */
   readonly readRepairPercent?: number | undefined
   /**
    * Requests that take this long or longer are logged, in milliseconds. 0 (none) to 600,000;
@@ -717,7 +717,7 @@ export const NODE_OPTION_TABLE: OptionTable<CurrentOptions> = Object.freeze({
     'A read waits at most this many milliseconds, or twice the usual time, before it asks another.',
   ),
   readRepairPercent: integer(
-    10,
+    0,
     0,
     100,
     'Percentage of reads below QUORUM that are compared in the background.',

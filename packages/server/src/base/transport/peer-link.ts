@@ -21,6 +21,7 @@ import {
   Pong,
   PREAMBLE,
   RemoteClock,
+  readLagMs,
   unpack,
   VALUE_BYTES_MAX,
   type Welcome,
@@ -30,11 +31,14 @@ import type { Tracing } from '../telemetry/tracing'
 import { Backoff } from './backoff'
 import { HeldMessages } from './held-messages'
 import { Link, type LinkLimits, type LinkOwner } from './link'
+import { isSlow, PeerDelay } from './peer-delay'
 import { PingPace } from './ping-pace'
 import type { TransportPorts } from './transport-ports'
 
 /** A ping may be late by this share of its interval. */
 const PING_TOLERANCE = 0.2
+/** A late answer brings the next ping forward to this time. Slow disks cause no more pings. */
+const PING_SOON_MS = 100
 
 export interface PeerLinkOwner {
   /**
@@ -132,6 +136,7 @@ export class PeerLink implements LinkOwner {
    * the estimate current for a slow peer that no longer gets reads.
    */
   private answers = new LatencyEstimate()
+  delay = new PeerDelay()
   readonly clock = new RemoteClock()
   /** An upper bound for how far the peer's monotonic clock is ahead of this node's. */
   clockAheadMaxMs = Number.POSITIVE_INFINITY
@@ -147,6 +152,7 @@ export class PeerLink implements LinkOwner {
   private handshake: DiallerHandshake | undefined
   private connection: Connection | undefined
   private timer: Timer | undefined
+  private isPingNear = false
   private stopped = false
   /** Once the peer has used TLS, a later claim that it has no TLS is treated as an attack. */
   private hasHadTls = false
@@ -209,6 +215,8 @@ export class PeerLink implements LinkOwner {
     this.disconnect()
     this.link = undefined
     this.isResting = true
+    // Without pings, a high delay would never fall.
+    this.delay = new PeerDelay()
   }
 
   close(): void {
@@ -264,6 +272,38 @@ export class PeerLink implements LinkOwner {
     return this.answers.usualMs
   }
 
+  /** How long a request would take now. It rises as soon as the peer falls silent. */
+  get answerMs(): number {
+    const { nowMs } = this.ports.time
+    return Math.max(this.delay.answerMs(nowMs), this.open ? this.answers.waitedMs(nowMs) : 0)
+  }
+
+  get isSilent(): boolean {
+    return this.delay.isSilent(this.ports.time.nowMs)
+  }
+
+  /** `answerMs`, plus the time by which the peer lags behind other nodes. */
+  get delayMs(): number {
+    return this.answerMs + this.delay.excessLagMs
+  }
+
+  /** `delayMs` if that is more than twice the usual delay in the peer's datacenter, or else 0. */
+  get unusualMs(): number {
+    const { delayMs } = this
+    return delayMs > 2 * this.delay.usualMs ? delayMs : 0
+  }
+
+  /** Whether the peer is far slower than most nodes in its datacenter. */
+  get isSlow(): boolean {
+    return isSlow(this.answerMs, this.delay.usualMs) || isSlow(this.delay.excessLagMs, 0)
+  }
+
+  /** Like `use`, for a request to a replica, which a healthy peer answers promptly. */
+  ask(deadlineMs: number): void {
+    this.delay.onRequest(this.ports.time.nowMs)
+    this.use(deadlineMs)
+  }
+
   /** Call it when a read has been sent. @param sequence Identifies the read. */
   onAsked(sequence: number): void {
     this.answers.onAsked(sequence, this.ports.time.nowMs)
@@ -271,7 +311,8 @@ export class PeerLink implements LinkOwner {
 
   /** Call it when the answer to a read has arrived, even if it is no longer needed. */
   onAnswer(sequence: number): void {
-    this.answers.onAnswer(sequence, this.ports.time.nowMs)
+    const tookMs = this.answers.onAnswer(sequence, this.ports.time.nowMs)
+    if (tookMs !== undefined) this.delay.onRead(tookMs)
   }
 
   /** Converts a local monotonic time to the earliest time that the peer's clock can show then. */
@@ -299,8 +340,11 @@ export class PeerLink implements LinkOwner {
   }
 
   onMessage(type: number, buffer: Buffer, from: number, to: number): void {
+    if (this.delay.onHeard(this.ports.time.nowMs)) this.pingSoon()
     if (type === MessageType.PONG) {
       this.onPong(buffer, from, to)
+    } else if (type === MessageType.LAG) {
+      this.delay.lagMs = readLagMs(buffer, from, to)
     } else if (this.open && type !== MessageType.GOODBYE) {
       this.owner.onPeerMessage(this, type, buffer, from, to)
     } else {
@@ -470,7 +514,18 @@ export class PeerLink implements LinkOwner {
     this.ping(link, now)
   }
 
+  /** Brings the next ping forward. It shows whether a peer is silent, or only has a long call. */
+  pingSoon(): void {
+    if (this.isPingNear || !this.open) return
+    const link = this.link!
+    this.isPingNear = true
+    this.timer?.cancel()
+    this.timer = this.ports.timers.after(PING_SOON_MS, () => this.onPingDue(link))
+  }
+
   private ping(link: Link, nowMs: number): void {
+    this.isPingNear = false
+    this.delay.onRequest(nowMs)
     const at = link.begin(MessageType.PING, 8)
     link.writer.buffer.writeDoubleBE(nowMs, at)
     this.answers.onAsked(pingName(nowMs), nowMs)
@@ -491,6 +546,7 @@ export class PeerLink implements LinkOwner {
     this.clock.observe(remoteMs, now)
     this.clockAheadMaxMs = remoteMs - sentMs
     this.answers.onAnswer(pingName(sentMs), now)
+    if (this.delay.onPong(now - sentMs)) this.pingSoon()
     this.pace.onPong(sentMs, now)
     this.roundTrips.add(now - sentMs)
   }
@@ -498,6 +554,7 @@ export class PeerLink implements LinkOwner {
   private reportLoss(): void {
     this.isResting = false
     this.held.take()
+    this.delay.onLost()
     this.owner.onPeerLost(this)
   }
 

@@ -15,6 +15,7 @@ import {
   type Scheme,
   type Sites,
 } from '@cassiopeia/protocol'
+import { isSlow } from '../../base/transport/peer-delay'
 import type { PeerLink } from '../../base/transport/peer-link'
 import { GoalRows, hasSameTables, isSameBlockGoal, placementTableOf } from './goal-rows'
 import { groupBlocks, hasSameVersions } from './keyspace-blocks'
@@ -86,6 +87,8 @@ export class ClusterView {
   readonly peers: readonly (PeerLink | undefined)[]
   /** By seat: the latest verdict of the failure detector. All views of a node share this array. */
   readonly suspected: boolean[]
+  /** How far this node lags behind the others: see `LagMeter`. All views share this object. */
+  readonly own: { excessLagMs: number }
   private readonly members: readonly (ClusterMember | undefined)[]
   private readonly sites: Sites
   private readonly seatsByAddress: ReadonlyMap<string | undefined, number>
@@ -151,6 +154,7 @@ export class ClusterView {
     })
     for (const peer of links.values()) if (peer.isUsable) this.bind(peer)
     this.isAlone = map.seats.length === 1
+    this.own = previous?.own ?? { excessLagMs: 0 }
     this.suspected = previous?.suspected ?? []
     while (this.suspected.length < map.seats.length) this.suspected.push(false)
     this.blocks = previous?.blocksFor(this) ?? []
@@ -341,6 +345,21 @@ export class ClusterView {
     const peer = this.peers[member]
     if (peer?.isUsable !== true || peer.isLeaving || this.suspected[member]) return false
     return !this.awaitsMapOf(peer)
+  }
+
+  /** Whether a member still counts as live, although it has stopped answering. */
+  get hasSilentPeer(): boolean {
+    return this.peers.some((peer, seat) => peer?.isSilent === true && this.isLive(seat))
+  }
+
+  /** Whether a member reports a far higher lag than most others. All nodes agree on that. */
+  isLagging(seat: number): boolean {
+    return isSlow((this.peers[seat]?.delay ?? this.own).excessLagMs, 0)
+  }
+
+  /** Whether a live member is lagging, or answers this node far later than most others do. */
+  isSlow(seat: number): boolean {
+    return this.peers[seat]?.isSlow ?? this.isLagging(seat)
   }
 
   /**

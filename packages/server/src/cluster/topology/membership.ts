@@ -595,6 +595,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
       ...this.ownStart,
       mapFormat: MAP_FORMAT,
       featureLevelMax: settings.featureLevelMax,
+      knowsLag: true,
     })
     const options = { ...settings, limits: settings }
     return new PeerLink(parseAddress(member), hello, this, options, this.ports)

@@ -58,7 +58,7 @@ import type { Span } from '../../base/telemetry/tracing'
 import { refusalError } from '../../replication/coordinator/request-gate'
 import type { Refusal, Waiter } from '../../replication/coordinator/wait-queue'
 import { checkWritable } from '../../services/keys/request-guards'
-import { consistencyOf } from '../../services/tables/rows/levels'
+import { consistencyOf, plainLevelOf } from '../../services/tables/rows/levels'
 import type { ReadShare } from '../../services/tables/rows/read-budget'
 import { catchUp } from '../../services/tables/schema/schema-catch-up'
 import { checkUses } from '../../services/tables/schema/statement-grants'
@@ -308,7 +308,8 @@ export class StatementRequest implements Execution, Waiter {
       else if (plan.writeType === undefined && plan.uses[0]?.table.isSystem === true) {
         this.readSystemTable(plan, schema)
       } else if (plan.isScan === true && !this.hasYielded) this.attemptAlone()
-      else if (this.hasPassedGate || context.node.coordinator.gate.isOpen) this.execute(plan)
+      else if (this.hasPassedGate || context.node.coordinator.gate.admits(plainLevelOf(this.level)))
+        this.execute(plan)
       else this.wait()
     } catch (error) {
       const isUnknownName = !isPlanned && (error as CqlError).code === CqlErrorCode.invalid

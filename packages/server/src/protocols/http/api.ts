@@ -15,6 +15,7 @@ import { Logins } from './exchange/logins'
 import { INVALID, parseParameters, peekParameter } from './exchange/parameters'
 import { HttpProblem, problemOf } from './exchange/problem'
 import { nameOf, type Route } from './exchange/route'
+import { levelOf } from './exchange/services'
 import { checkHeaders } from './framing'
 import { Router } from './router'
 
@@ -101,7 +102,8 @@ export class Api {
       if (isChange) checkIfMatchSupported(route, exchange.header('if-match'))
       let parameters = parseParameters(route.parameters, query, request.headers)
       await session.untilTurnOf(exchange)
-      if (!this.node.coordinator.gate.isOpen && GATED_PATHS.has(route.path)) {
+      const level = levelOf(exchange, parameters.consistency as ConsistencyLevel | undefined)
+      if (!this.node.coordinator.gate.admits(level) && GATED_PATHS.has(route.path)) {
         const wait = (deadlineMs: number) => this.node.coordinator.gate.turn(this.line, deadlineMs)
         parameters = {
           ...parameters,

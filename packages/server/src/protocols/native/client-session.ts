@@ -179,7 +179,8 @@ export class ClientSession implements LinkOwner, Requester {
   onMessage(type: number, buffer: Buffer, from: number, to: number): void {
     if (type === MessageType.GET || type === MessageType.PUT) {
       if (this.login.quota !== undefined && this.isAboveRate(buffer, from, to)) return
-      if (this.gate.isOpen || to - from < Request.rest) this.serve(type, buffer, from, to)
+      const mayBegin = to - from < Request.rest || this.gate.admits(buffer[from + Request.level]!)
+      if (mayBegin) this.serve(type, buffer, from, to)
       else this.wait(type, buffer, from, to)
     } else if (type === MessageType.CALL) this.onCall(buffer.subarray(from, to))
     else if (type !== MessageType.TRACE) this.abandon(`unexpected message ${type}`)

@@ -92,7 +92,7 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     if (keyspace.id !== 0) session.select(keyspace)
     const name = this.takesPlainRequests ? plainNameOf(reader) : undefined
     if (name !== undefined) {
-      if (!this.admission.allows()) return false
+      if (!this.admission.allows(this.session.level)) return false
       const begun = keyspace.id === 0 ? this.beginPlain(name, reader) : this.beginInKeyspace(name)
       if (begun !== BeginResult.no) {
         session.lastCommand = name
@@ -191,7 +191,7 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
       ? login.quota?.admitRequest(login, !NEVER_REFUSED.has(found.spec.name))
       : undefined
     const needsTurn = rateLimitError === undefined && spec !== undefined && takesTurn(spec)
-    this.isCounted = needsTurn && !this.admission.allows(spec)
+    this.isCounted = needsTurn && !this.admission.allows(session.level, spec)
     if (this.isCounted) return false
     const refusal = this.admission.takeRefusal(spec) ?? rateLimitError
     if (refusal !== undefined || found instanceof Error) session.transaction?.abort()

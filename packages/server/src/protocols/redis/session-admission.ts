@@ -47,9 +47,9 @@ export class SessionAdmission {
   }
 
   /** Whether the next request can be begun or refused now. If not, `serve` is called later. */
-  allows(spec?: CommandSpec): boolean {
+  allows(level: ConsistencyCode, spec?: CommandSpec): boolean {
     if (this.isWaiting) return false
-    if (this.gate.isOpen || this.isRefused) return true
+    if (this.isRefused || this.gate.admits(level)) return true
     if (this.passes > 0) {
       this.passes -= 1
       return true

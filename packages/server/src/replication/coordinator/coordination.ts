@@ -110,6 +110,8 @@ export class Coordination {
   /** The number of stalled requests (see `stall`), and their bytes. */
   stalled = 0
   private stalledBytes = 0
+  /** The number of reads in flight that only compare replicas. They count against no limit. */
+  background = 0
   private readonly wheel: DeadlineWheel
   private timer: Timer | undefined
   bytes = 0
@@ -195,7 +197,9 @@ export class Coordination {
     const wrongClock = this.stamper.servingRefusal
     if (wrongClock !== undefined) return wrongClock
     const { operationsMax, operationBytesMax } = this.options
-    const fits = this.operations.size < operationsMax && this.bytes + bytes <= operationBytesMax
+    const fits =
+      this.operations.size - this.background < operationsMax &&
+      this.bytes + bytes <= operationBytesMax
     return fits ? undefined : this.overloaded()
   }
 

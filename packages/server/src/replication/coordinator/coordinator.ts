@@ -88,9 +88,11 @@ export class Coordinator {
       this.begun -
       operations.partitionOperations -
       this.writes.lingering -
-      this.shared.stalled +
+      this.shared.stalled -
+      this.shared.background +
       Math.max(0, times.inProgress - (this.shared.serial?.home?.waiting ?? 0))
-    this.gate = new RequestGate(inProgress, counters, options, ports)
+    const hasSilentPeer = () => this.shared.view?.hasSilentPeer === true
+    this.gate = new RequestGate(inProgress, counters, options, ports, hasSilentPeer)
     times.onAnswered = (...answers) => this.gate.onAnswered(...answers)
   }
 

@@ -120,6 +120,8 @@ export class ReadRepairs implements WriteSink {
     for (let replica = 0; replica < members.length; replica += 1) {
       if (core.wantsRepair(replica)) this.send(read, replica)
     }
+    // A replica is often stale because its disk is slow, and a third one usually has the cell.
+    if (read.remote === 0) this.askOneMore(read, core.holding)
     this.askUntilPossible(read)
   }
 

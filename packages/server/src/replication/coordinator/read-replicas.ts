@@ -16,7 +16,7 @@ const REMOTE_FACTOR = 1e6
 
 /**
  * Chooses a live replica to ask, other than this node. The replicas take turns, but a replica whose
- * usual latency is at most half of another's is preferred. Replicas in this node's datacenter come
+ * expected delay is at most half of another's is preferred. Replicas in this node's datacenter come
  * first. Returns -1 if there is none.
  *
  * @param wanted The replicas to choose from, as bits.
@@ -32,7 +32,7 @@ export function chooseRemote(read: VotingOperation, wanted: number): number {
     if (member === view.ownIndex || !core.isUnasked(replica) || !view.isLive(member)) continue
     // A replica that is giving the partition away comes last: it is not in the new quorum.
     const isLeaving = (quorum.leaving & (1 << replica)) !== 0
-    let latencyMs = isLeaving ? Number.MAX_VALUE : view.peers[member]!.latencyMs
+    let latencyMs = isLeaving ? Number.MAX_VALUE : view.peers[member]!.delayMs
     if (!isLeaving && isIn(remote, replica)) latencyMs = (latencyMs + 1) * REMOTE_FACTOR
     if (chosen >= 0 && latencyMs * 2 > chosenMs) continue
     chosen = replica
@@ -43,7 +43,7 @@ export function chooseRemote(read: VotingOperation, wanted: number): number {
 
 /**
  * Chooses a live replica for read repair; -1 if there is none. Replicas in this node's datacenter
- * come first.
+ * come first, and among them those that are not slow.
  *
  * @param agreed The replicas that hold the newest cells or are expected to, as bits.
  */
@@ -54,8 +54,9 @@ export function chooseRepaired(read: VotingOperation, agreed: number, tried = 0)
   for (let replica = 0; replica < members.length; replica += 1) {
     if (!isIn(wanted, replica) || !core.mayRepair(replica)) continue
     if (!view.isLive(members[replica]!)) continue
-    if (!isIn(remote, replica)) return replica
-    if (chosen < 0) chosen = replica
+    const isRemote = isIn(remote, replica)
+    if (!isRemote && !view.isSlow(members[replica]!)) return replica
+    if (chosen < 0 || (!isRemote && isIn(remote, chosen))) chosen = replica
   }
   return chosen
 }
@@ -92,8 +93,8 @@ export function excludedAfterRepair(
 
 /**
  * Returns the seats (node numbers in the cluster map) of just enough replicas for a quorum.
- * Replicas in this node's datacenter come first, in the order of `readReplicas`. The others follow,
- * nearest first.
+ * Replicas in this node's datacenter come first, in the order of `readReplicas`, unless they take
+ * more than twice as long as usual. The others follow, nearest first.
  *
  * @param usable The replicas to choose from, as bits. Together they must meet the quorum.
  */
@@ -104,10 +105,12 @@ export function chooseNearest(
   usable: number,
 ): number[] {
   const order = [...readReplicas.keys()].filter((replica) => isIn(usable, replica))
-  if (view.hasDatacenters) {
-    const distanceOf = (seat: number) => (view.isRemote(seat) ? view.peers[seat]!.latencyMs + 1 : 0)
-    order.sort((a, b) => distanceOf(readReplicas[a]!) - distanceOf(readReplicas[b]!))
-  }
+  const distances = readReplicas.map((seat) => {
+    const peer = view.peers[seat]
+    if (peer === undefined) return 0
+    return view.isRemote(seat) ? (peer.delayMs + 1) * REMOTE_FACTOR : peer.unusualMs
+  })
+  order.sort((a, b) => distances[a]! - distances[b]!)
   const seats: number[] = []
   let chosen = 0
   for (const replica of order) {

@@ -1,5 +1,5 @@
 import { type Ports, type Timer, tuningOf } from '@cassiopeia/env'
-import { CassioError, invariant } from '@cassiopeia/protocol'
+import { CassioError, ConsistencyLevel, invariant } from '@cassiopeia/protocol'
 import type { Counters } from '../../base/common/counters'
 import type { LoopTime } from '../../base/transport/loop-time'
 import { ConcurrencyLimit } from './concurrency-limit'
@@ -20,6 +20,9 @@ import type { Refusal, Waiter, WaitQueue } from './wait-queue'
  *
  * A refused request has had no effect. Requests of other nodes never wait here, so work that has
  * begun anywhere in the cluster comes before new work.
+ *
+ * While a replica is silent, the requests in progress may be waiting for it, and are no sign of an
+ * overload. So requests at ONE, which do not need that replica, then pass the line.
  */
 
 /** The concurrency limit of an idle node. It admits a full pipeline of a Redis client. */
@@ -75,6 +78,8 @@ export class RequestGate {
   /** When the first request of the current backlog had to wait. */
   private formedAtMs = 0
   private answeredAtMs = Number.NEGATIVE_INFINITY
+  /** When a request last passed the line. Its answer does not show that the line moves. */
+  private passedAtMs = Number.NEGATIVE_INFINITY
   private probedAtMs = Number.NEGATIVE_INFINITY
   private ration = 0
   private replicaRation = 0
@@ -83,12 +88,16 @@ export class RequestGate {
   private isWaking = false
   private closed = false
 
-  /** @param inProgress Returns how many requests have begun and are not answered. */
+  /**
+   * @param inProgress Returns how many requests have begun and are not answered.
+   * @param hasSilentPeer Whether a node that still counts as live has stopped answering.
+   */
   constructor(
     private readonly inProgress: () => number,
     private readonly counters: Counters,
     private readonly options: GateOptions,
     private readonly ports: GatePorts,
+    private readonly hasSilentPeer: () => boolean,
   ) {
     const resting = tuningOf(ports).threshold('coordinator.resting-limit', RESTING_LIMIT, 1)
     this.limit = new ConcurrencyLimit(resting)
@@ -97,6 +106,15 @@ export class RequestGate {
   /** Whether a request may begin now. If not, call `wait`. */
   get isOpen(): boolean {
     return (this.waiting === 0 && this.inProgress() < this.limit.value) || this.closed
+  }
+
+  /** Like `isOpen`, for a plain request at this consistency level. */
+  admits(level: number | undefined): boolean {
+    if (this.isOpen) return true
+    const isOne = level === ConsistencyLevel.ONE || level === ConsistencyLevel.LOCAL_ONE
+    if (!isOne || !this.hasSilentPeer()) return false
+    this.passedAtMs = this.ports.time.nowMs
+    return true
   }
 
   /** Queues a request. The waiter's methods are never called from within this call. */
@@ -192,7 +210,8 @@ export class RequestGate {
   private readonly tick = (): void => {
     const nowMs = this.ports.time.refresh()
     const silentMs = nowMs - this.answeredAtMs
-    if (silentMs <= STALL_MS) this.busyMs += Math.min(nowMs - this.tickedAtMs, STALL_MS)
+    const isMoving = silentMs <= STALL_MS && nowMs - this.passedAtMs > STALL_MS
+    if (isMoving) this.busyMs += Math.min(nowMs - this.tickedAtMs, STALL_MS)
     this.tickedAtMs = nowMs
     this.countCells()
     this.sweep()

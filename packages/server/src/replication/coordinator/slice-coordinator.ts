@@ -118,7 +118,10 @@ export class SliceCoordinator {
         ? hedgeRemote(read, core.voted | core.hashed, ask) ||
           ask(quorum.present.lacking(core.voted))
         : this.repairOneMore(read, core.holding)
-    if (hasAsked) shared.counters.hedges += 1
+    if (hasAsked) {
+      shared.counters.hedges += 1
+      this.watchHedge(read)
+    }
     this.proceed(read)
   }
 

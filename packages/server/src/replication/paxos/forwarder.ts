@@ -7,6 +7,7 @@ import {
   isUnanswered,
   MALFORMED_COMMAND,
   mayHaveApplied,
+  type Scheme,
 } from '@cassiopeia/protocol'
 import type { Stamper } from '../../base/clock/stamper'
 import { usesShortcut } from '../../base/common/shortcuts'
@@ -51,6 +52,7 @@ export interface ForwarderParts {
   readonly home: () => Home | undefined
   readonly partitionOf: (key: Buffer) => number
   readonly hasLeaders: boolean
+  readonly isContended: (key: Buffer) => boolean
   readonly stamper: Pick<Stamper, 'servingRefusal' | 'hasWrongClock'>
   readonly calls: Pick<PeerCalls, 'call'>
   readonly time: Pick<LoopTime, 'nowMs' | 'refresh'>
@@ -66,6 +68,8 @@ const ASKED_MS_MIN = 100
  * half of the call's time if that is less.
  */
 const SILENT_MS_MIN = 500
+/** With several home datacenters, a change of leaders costs more than a lag below this. */
+const WIDE_LAG_MS_MAX = 500
 /** A read is not forwarded for longer than this, since the leader may hang. */
 const FORWARDED_READ_MS = 200
 /** Earlier releases send this error as "not applied", even though they have made the change. */
@@ -169,7 +173,7 @@ export class Forwarder {
 
   /**
    * Returns the key's leader, which should coordinate its atomic operations. Usually all nodes
-   * choose the same one, so that no rounds conflict.
+   * choose the same one, so that no rounds conflict. Slow replicas are passed over.
    * @returns undefined if this node should coordinate them.
    */
   leaderOf(key: Buffer): PeerLink | undefined {
@@ -180,7 +184,9 @@ export class Forwarder {
       isHomeIn(scheme, view.datacenterOf(seat)) &&
       view.isLive(seat) &&
       this.hasRightClock(view.peers[seat])
-    const leader = view.peers[holders.find(serves) ?? view.ownIndex]
+    const isQuick = (seat: number) => !this.isPassedOver(view, seat, scheme, key)
+    const seat = holders.find((each) => serves(each) && isQuick(each)) ?? holders.find(serves)
+    const leader = view.peers[seat ?? view.ownIndex]
     return leader?.isUsable === true && leader.isSerial === true ? leader : undefined
   }
 
@@ -195,10 +201,25 @@ export class Forwarder {
     const first = view.peers.findIndex(
       (peer, seat) =>
         isHomeIn(scheme, view.datacenterOf(seat)) &&
+        !this.isPassedOver(view, seat, scheme) &&
         (seat === view.ownIndex ||
           (view.isLive(seat) && peer?.isSerial === true && this.hasRightClock(peer))),
     )
     return first < 0 || first === view.ownIndex ? undefined : view.peers[first]
+  }
+
+  /**
+   * Whether a node is too slow to lead. Nodes may differ on that, and their rounds then conflict. So
+   * for a contended key only lag and silence count, which all nodes see alike.
+   * @param key Undefined stands for contended keys.
+   */
+  private isPassedOver(view: ClusterView, seat: number, scheme?: Scheme, key?: Buffer): boolean {
+    if (!view.isSlow(seat)) return false
+    const peer = view.peers[seat]
+    const isWide = scheme !== undefined && scheme.filter(({ isHome }) => isHome).length > 1
+    if (isWide) return (peer?.delay ?? view.own).excessLagMs >= WIDE_LAG_MS_MAX
+    if (view.isLagging(seat) || peer!.answerMs >= peer!.delay.usualMs + ASKED_MS_MIN) return true
+    return key !== undefined && !this.parts.isContended(key)
   }
 
   /** Returns any live replica in a key's home. Undefined if this node is in the home itself. */

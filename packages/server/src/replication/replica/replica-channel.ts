@@ -195,7 +195,7 @@ function begin(
   deadlineMs: number,
   restBytes: number,
 ): number {
-  peer.use(deadlineMs)
+  peer.ask(deadlineMs)
   peer.tracing?.onReplicaRequest(peer, type, slot, sequence, deadlineMs)
   const at = peer.link!.begin(type, ReplicaRequest.rest + restBytes)
   const { buffer } = peer.link!.writer

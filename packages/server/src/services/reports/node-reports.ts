@@ -161,7 +161,7 @@ export class NodeReports {
     const { membership, store, ports } = this.parts
     const { view } = membership
     if (view === undefined) return
-    const { recentSyncMs } = store.stats()
+    const { recentSyncMs } = store
     ports.timers.soon(() => {
       const nowMs = ports.clock.monotonicMs()
       this.slowNodes.tick(view, nowMs, nowMs - dueMs, recentSyncMs)

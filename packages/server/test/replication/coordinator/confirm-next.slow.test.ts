@@ -80,7 +80,13 @@ function withMove(isMissedByAll: boolean, body: (move: Move) => Promise<void>): 
 function readAll({ cluster, key, cells }: Move, index: number): Promise<unknown[]> {
   const node = cluster.node(index)
   const { store, calls, time } = partsOf(cluster, index)
-  const scanner = new Scanner(store, calls, node.context, () => Promise.reject())
+  const scanner = new Scanner(
+    store,
+    calls,
+    node.context,
+    () => Promise.reject(),
+    node.context.transport,
+  )
   const { partition } = cells
   const range = { ...cells.range(), first: partition, end: partition + 1, level: 'QUORUM' } as const
   const codeOf = ({ code }: CassioError) => code

@@ -12,7 +12,13 @@ async function refusalsWith(cellsPerAnswer: number): Promise<number> {
   const simulation = new Simulation({ seed: 1 })
   const { timers, clock } = simulation.process('node').ports
   const [time, counters] = [new LoopTime(clock), new Counters()]
-  const gate = new RequestGate(() => 10_000, counters, LIMITS, { timers, time })
+  const gate = new RequestGate(
+    () => 10_000,
+    counters,
+    LIMITS,
+    { timers, time },
+    () => false,
+  )
   const line = new WaitQueue(true)
   const waiter = { deadlineMs: Infinity, bytes: 0, isPatient: false, begin: () => 1, refuse() {} }
   const work = async () => {

@@ -11,6 +11,8 @@ import {
 } from '@cassiopeia/protocol'
 import { Scanner } from '../../../src/replication/coordinator/scans/scanner'
 
+const NO_HEDGES = { timers: { after: () => ({ cancel() {} }) } } as never
+
 /** Scans one partition at QUORUM with RF 3. Each holder refuses with the code that `refusalOf` gives. */
 function scanRefused(holders: number[], refusalOf: (peer: number) => ErrorCode) {
   const row = {
@@ -28,11 +30,12 @@ function scanRefused(holders: number[], refusalOf: (peer: number) => ErrorCode) 
     rowOf: () => row,
     replicasOf: () => holders,
     isLive: () => true,
+    isRemote: () => false,
   }
   const calls = { call: (peer: number) => Promise.reject(new CassioError(refusalOf(peer), 'no')) }
   const store = { stats: () => ({ cells: 1 }) }
   const clock = { nowMs: () => 0, wallMs: () => 0 }
-  const scanner = new Scanner(store as never, calls as never, clock, jest.fn())
+  const scanner = new Scanner(store as never, calls as never, clock, jest.fn(), NO_HEDGES)
   const scan = { partition: 0, limit: 10, level: 'QUORUM', keysOnly: false }
   return scanner.answer(view as never, 'scan', scan, 1_000)
 }
@@ -77,13 +80,20 @@ test("scanner: in the order of keys, a key's partition moves: its new cell is re
     peers: [undefined, ...holders],
     rowOf: (partition: number) => (partition === own ? moving : resting),
     isLive: () => true,
+    isRemote: () => false,
   }
   const cells = cellOf('proposed')
   const ends = Buffer.alloc(8)
   ends.writeUInt32BE(cells.length, 4)
   const calls = { call: async () => ({ cells, ends }) }
   const clock = { nowMs: () => 0, wallMs: () => 0 }
-  const scanner = new Scanner({} as never, calls as never, clock, async () => cellOf('decided'))
+  const scanner = new Scanner(
+    {} as never,
+    calls as never,
+    clock,
+    async () => cellOf('decided'),
+    NO_HEDGES,
+  )
   const scan = { partition: 0, limit: 10, level: 'QUORUM', keysOnly: false }
   const page = (await scanner.answer(view as never, 'scan-by-key', scan, 1_000)) as PackedScanPage
   expect(`${cellValue(page.cells, 0)}`).toBe('decided')

@@ -114,17 +114,18 @@ export function acceptorSetOf(
   // promise when it restarts. So there are no spares while any replica runs such a release.
   const isCurrent = (seat: number) =>
     seat === view.ownIndex || keepsPromiseOfLock(view.peers[seat]!)
-  const hasSpares = isCalm && level === ConsistencyLevel.QUORUM
+  const hasSpares = isCalm && level === ConsistencyLevel.QUORUM && !view.isLagging(view.ownIndex)
   const spareCount = hasSpares && seats.every(isCurrent) ? seats.length - joint.required : 0
   const far = inHome?.far
   const holdMs = tuning.holdMs + (far?.tripMs ?? 0)
+  const delayMsOf = (seat: number) => (far?.tripMsOf(seat) ?? 0) + view.peers[seat]!.unusualMs
   return {
     epoch: view.map.epoch,
     version: row.version,
     partition,
     replicas: seats.map((seat) => sender.acceptorAt(view, seat)),
     quorum: inHome?.quorum ?? roundQuorumOf(view, row, level).joint,
-    spares: hedges.choose(seats, view.ownIndex, spareCount, holdMs, far?.tripMsOf),
+    spares: hedges.choose(seats, view.ownIndex, spareCount, holdMs, delayMsOf),
     known: featureLevelOf(view.map) >= FeatureLevel.cellDifferences ? known : undefined,
     tripMs: far?.tripMs,
     onMissed: (replica, cell) => {

@@ -31,8 +31,6 @@ abstract class Phase<Result> implements StepSink, Due {
   protected isOver = false
   /** The replicas that were not asked yet, as bits. */
   private unasked = 0
-  /** The replicas that were asked first took too long, so the spare replicas were asked too. */
-  private isLate = false
   /** The cell that the step names as known. */
   private knownCell: Buffer | undefined = undefined
   private lastCell: Buffer | undefined = undefined
@@ -65,7 +63,6 @@ abstract class Phase<Result> implements StepSink, Due {
   }
 
   onDue(): void {
-    this.isLate = true
     this.hurry()
   }
 
@@ -85,13 +82,11 @@ abstract class Phase<Result> implements StepSink, Due {
     if (!this.isOver) this.ask(~0)
   }
 
-  /** Ends the phase. Later calls do nothing. `answered` is the quorum as bits, or 0 if none. */
-  protected end(result: Result, answered: number): void {
+  /** Ends the phase. Later calls do nothing. */
+  protected end(result: Result): void {
     if (this.isOver) return
     this.isOver = true
-    const { spares } = this.acceptors
-    spares?.hedges.deadlines.remove(this)
-    if (this.isLate) spares!.hedges.onLate(spares!, answered)
+    this.acceptors.spares?.hedges.deadlines.remove(this)
     this.resolve!(result)
   }
 
@@ -166,7 +161,7 @@ export class Vote extends Phase<boolean> {
     if (this.rejects(replica, answer)) return
     if (answer.above !== undefined) {
       this.above.push(answer.above)
-      if (!this.isOver) void this.stragglerWait(acceptors.tripMs).then(() => this.end(false, 0))
+      if (!this.isOver) void this.stragglerWait(acceptors.tripMs).then(() => this.end(false))
       this.lose(replica)
       return
     }
@@ -190,9 +185,9 @@ export class Vote extends Phase<boolean> {
     if (this.isOver) return
     if (tally.isReached) {
       this.isDecided = true
-      this.end(true, tally.agreed)
+      this.end(true)
       this.reportMissed()
-    } else if (!tally.isPossible) this.end(false, 0)
+    } else if (!tally.isPossible) this.end(false)
   }
 
   protected override send(acceptor: Acceptor, replica: number): void {
@@ -273,7 +268,7 @@ export class Look extends Phase<AgreedCell | undefined> {
     const alike = this.alikeOf(this.cellOf(answer))
     alike.tally.agree(replica)
     answered.agree(replica)
-    if (alike.tally.isReached) this.end({ cell: alike.cell }, answered.agreed)
+    if (alike.tally.isReached) this.end({ cell: alike.cell })
     this.count()
     if (this.isOver || !answered.isReached) return
     void this.stragglerWait(acceptors.tripMs).then(() => this.giveUp())
@@ -287,7 +282,7 @@ export class Look extends Phase<AgreedCell | undefined> {
 
   /** Ends the look without a result, unless it has one. */
   giveUp(): void {
-    this.end(undefined, 0)
+    this.end(undefined)
   }
 
   protected judge(): void {

@@ -184,7 +184,7 @@ export class StepSender {
 }
 
 function write({ id, peer, dueMs }: SentStep, step: Step): void {
-  peer.use(dueMs)
+  peer.ask(dueMs)
   peer.tracing?.onPeerCall(peer, id, STEP_METHODS[step.kind], step, dueMs)
   const link = peer.link!
   const at = link.begin(MessageType.STEP, stepBytes(step))

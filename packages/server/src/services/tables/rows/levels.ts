@@ -14,6 +14,11 @@ const LEVELS: ReadonlyMap<CqlLevel, ConsistencyCode> = new Map([
   [CqlLevel.LOCAL_ONE, ConsistencyLevel.LOCAL_ONE],
 ])
 
+/** Undefined for SERIAL and LOCAL_SERIAL. */
+export function plainLevelOf(level: CqlLevel): ConsistencyCode | undefined {
+  return LEVELS.get(level)
+}
+
 /** @throws CqlError `invalid` for SERIAL and LOCAL_SERIAL, which slices and mutations lack. */
 export function consistencyOf(level: CqlLevel): ConsistencyCode {
   const code = LEVELS.get(level)

@@ -23,7 +23,7 @@ function senderWith(spaceBytes: number) {
   const sender = new StepSender({ ...unused, calls, timers, time: new LoopTime(clock) })
   const link = { begin: jest.fn(() => 0), writer: { buffer: Buffer.alloc(2 * spaceBytes) } }
   const peer = {
-    ...{ name: 'peer', open: true, isUsable: true, link, use() {}, deadlineFor: Number },
+    ...{ name: 'peer', open: true, isUsable: true, link, ask() {}, deadlineFor: Number },
     hasBudgetFor: (bytes: number) => bytes <= spaceBytes,
   } as unknown as PeerLink
   const view = { map: { featureLevel: 6 }, peers: [peer], ownIndex: 1, addressOf: String }
