@@ -1,0 +1,40 @@
+import { NodeDelays } from '../../../packages/client/src/dispatch/node-delays'
+import { LagMeter } from '../../../packages/server/src/cluster/health/lag-meter'
+import { RequestGate } from '../../../packages/server/src/replication/coordinator/request-gate'
+import { WriteCoordinator } from '../../../packages/server/src/replication/coordinator/write-coordinator'
+import type { Scene } from '../slow-nodes/world'
+import { all, around, replace } from './planted-bug'
+
+export interface SlowNodeBug {
+  readonly name: string
+  /** Only scenes of `test/sim/slow-nodes` with these values can show it. */
+  readonly needs: Partial<Pick<Scene, 'fault' | 'harmed' | 'crowdPerSecond'>>
+  plant(): () => void
+}
+
+const nothing = () => () => {}
+
+/** Bugs in how clients and nodes avoid slow nodes. */
+export const SLOW_NODE_BUGS: readonly SlowNodeBug[] = [
+  {
+    name: 'the SDK does not time its nodes',
+    needs: { harmed: 'minority', fault: 'delay' },
+    plant: () =>
+      all(...['onCall', 'onPong', 'onLag'].map((name) => replace(NodeDelays, name, nothing))),
+  },
+  {
+    name: 'a node does not report its disk',
+    needs: { harmed: 'minority', fault: 'full disk' },
+    plant: around(LagMeter, 'tick', (_, tick, view, _diskMs, lateMs) => tick(view, 0, lateMs)),
+  },
+  {
+    name: 'requests at ONE queue behind those that wait for silent replicas',
+    needs: { fault: 'pause', crowdPerSecond: 2_000 },
+    plant: around(RequestGate, 'admits', (gate) => gate.isOpen),
+  },
+  {
+    name: 'a write waits for the stalled disk of its coordinator',
+    needs: { harmed: 'coordinator', fault: 'stalling disk' },
+    plant: around(WriteCoordinator, 'mayHandOver', () => false),
+  },
+]
