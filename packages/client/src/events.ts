@@ -1,3 +1,4 @@
+import { bindContext } from '@cassiopeia/env'
 import type { CassioError } from '@cassiopeia/protocol'
 
 /** A node that the client is, or was, connected to. */
@@ -52,7 +53,8 @@ const NAMES: ReadonlySet<string> = new Set<keyof ClientEvents>([
  * nothing that they do or throw affects the client.
  */
 export class Listeners {
-  private readonly byName = new Map<string, Set<(event: never) => unknown>>()
+  /** Maps each listener to a function that calls it in the async context of its `add`. */
+  private readonly byName = new Map<string, Map<unknown, (event: never) => unknown>>()
 
   /** @param soon Runs a function later, once the client has finished what it is doing. */
   constructor(private readonly soon: (call: () => void) => void) {}
@@ -64,8 +66,9 @@ export class Listeners {
   add<Name extends keyof ClientEvents>(name: Name, listener: ClientListener<Name>): void {
     checkName(name)
     if (typeof listener !== 'function') throw new TypeError('the listener must be a function')
-    const listeners = this.byName.get(name) ?? new Set()
-    this.byName.set(name, listeners.add(listener))
+    const listeners = this.byName.get(name) ?? new Map()
+    if (!listeners.has(listener)) listeners.set(listener, bindContext(listener))
+    this.byName.set(name, listeners)
   }
 
   remove<Name extends keyof ClientEvents>(name: Name, listener: ClientListener<Name>): void {
@@ -81,7 +84,7 @@ export class Listeners {
     const listeners = this.byName.get(name)
     if (listeners === undefined || listeners.size === 0) return
     this.soon(() => {
-      for (const listener of [...listeners]) notify(listener, event as never)
+      for (const listener of [...listeners.values()]) notify(listener, event as never)
     })
   }
 }

@@ -1,4 +1,4 @@
-import { backoffMs, sleep } from '@cassiopeia/env'
+import { backoffMs, bindContext, sleep } from '@cassiopeia/env'
 import {
   CassioError,
   ConsistencyLevel,
@@ -142,7 +142,7 @@ export class AtomicCalls {
       }
       return isPromiseLike(next) ? Promise.resolve(next).then(stepTo) : stepTo(next)
     }
-    return this.changes.run(keyBytes, decide, this.timeFor(options))
+    return this.changes.run(keyBytes, bindContext(decide), this.timeFor(options))
   }
 
   /**

@@ -1,3 +1,4 @@
+import { bindContext } from '@cassiopeia/env'
 import { MIRROR_DEFAULTS } from '@cassiopeia/mirror'
 import {
   type CassioError,
@@ -104,11 +105,11 @@ export function parseMirrorOptions(options: MirrorOptions) {
   return {
     level: consistency === undefined ? undefined : parseWatchConsistency(`${consistency}`),
     file,
-    tls,
-    token,
+    tls: bindContext(tls),
+    token: bindContext(token),
     bytesMax,
     rescanMs,
-    onProblem,
+    onProblem: bindContext(onProblem),
     addresses,
     hasTextKeys: keyEncodingOf({ keyEncoding: options.keyEncoding }) === 'utf8',
     isStored: wantsStored(options),

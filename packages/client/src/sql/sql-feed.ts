@@ -263,7 +263,7 @@ export class SqlFeed implements SubscriptionOwner {
   private report(query: Query, error: Error): void {
     query.problem = error
     try {
-      query.options.onProblem?.(error)
+      query.onProblem?.(error)
     } catch (thrown) {
       query.end(thrown as Error)
     }

@@ -1,3 +1,4 @@
+import { bindContext } from '@cassiopeia/env'
 import { CassioError, type PackedSql, type SqlStatement, unpackSql } from '@cassiopeia/protocol'
 import { signalOf } from '../call-options'
 import { abortedError } from '../failures'
@@ -54,6 +55,7 @@ export interface SubscriptionOwner {
 export class LiveQuery<Row> implements SqlSubscription<Row> {
   /** The error of the last attempt to start the subscription. */
   problem: Error | undefined
+  readonly onProblem: SqlSubscribeOptions['onProblem']
   private result = new SqlResult()
   private columns: readonly string[] | undefined
   private rowOf: (values: readonly unknown[]) => Row = () => undefined as Row
@@ -70,6 +72,7 @@ export class LiveQuery<Row> implements SqlSubscription<Row> {
     readonly options: SqlSubscribeOptions,
   ) {
     signalOf(options)
+    this.onProblem = bindContext(options.onProblem)
   }
 
   /** Whether the first rows have arrived. */

@@ -1,3 +1,4 @@
+import { bindContext } from '@cassiopeia/env'
 import { CassioError, type TransactionAnswer, type TransactionParams } from '@cassiopeia/protocol'
 import type { AtomicCalls } from '../atomic/atomic-calls'
 import { type CallOptions, checkNames, OptionNames, signalOf, timeoutOf } from '../call-options'
@@ -43,7 +44,7 @@ export class TransactionCalls {
     const leftMs = () => Math.max(1, Math.ceil(endMs - clock.monotonicMs()))
     for (let limitMs = timeoutMs; ; limitMs = leftMs()) {
       const scope = new TransactionScope(() => session.dispatcher().view)
-      const scoped = (whole: Transaction) => body(scope.open(whole, keyspace))
+      const scoped = bindContext((whole: Transaction) => body(scope.open(whole, keyspace)))
       const claims = new KeyClaims(() => session.dispatcher().order, clock)
       try {
         return await this.groups.run((draft) => claims.run(scoped, draft), limitMs, signal)

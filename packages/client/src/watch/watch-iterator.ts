@@ -1,3 +1,4 @@
+import { bindContext } from '@cassiopeia/env'
 import { parseWatchConsistency, type WatchConsistency } from '@cassiopeia/protocol'
 import { type CallOptions, checkCallback, signalOf, timeoutOf } from '../call-options'
 import type { Caller } from '../dispatch/caller'
@@ -63,7 +64,7 @@ export abstract class WatchIterator<Event> implements AsyncIterableIterator<Even
       timeoutMs,
       waitMs: WAIT_MS,
       awaitsLogin: true,
-      onLoginEnded: onProblem,
+      onLoginEnded: bindContext(onProblem),
     }
     this.requests = new WatchRequests(caller, terms, this.aborter.signal)
     this.started = this.poll()
