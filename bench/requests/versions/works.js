@@ -38,6 +38,7 @@ const SDK_CALLS = {
   set: (client, n) => client.set(`key:${n}`, VALUE),
   'set at ONE': (client, n) => client.set(`one:${n}`, VALUE, { consistency: 'ONE' }),
   get: (client, n) => client.get(`key:${n}`),
+  'get at ONE': (client, n) => client.get(`key:${n}`, { consistency: 'ONE' }),
   increment: (client, n) => client.increment(`counter:${n}`),
   transaction: (client, n) =>
     client.transaction(async (keys) => {
@@ -54,7 +55,7 @@ function sdk(command, inFlight) {
     const contactPoints = nodes.map(({ address }) => address)
     const client = new CassioClient({ contactPoints, timeoutMs: 30_000 })
     await client.connect()
-    if (command === 'get') {
+    if (command.startsWith('get')) {
       await client.setMany(Array.from({ length: keys }, (_, n) => [`key:${n}`, VALUE]))
     }
     let next = 0
@@ -110,6 +111,7 @@ const WORKS = [
   sdk('set', 256),
   sdk('get', 256),
   sdk('set at ONE', 256),
+  sdk('get at ONE', 256),
   sdk('increment', 64),
   sdk('increment', 1),
   sdk('transaction', 64),
