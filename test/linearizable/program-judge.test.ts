@@ -66,7 +66,17 @@ describe.each<[string, More]>([
   ['answered', {}],
   ['unknown', ABORTED],
 ])('program judge: an %s write acts twice', (_, more) => {
-  const others = [get([1, 2, 3], 'a'), del([1, 4, 5]), get([1, 6, 7], null), get([1, 8, 9], 'a')]
+  const others = [
+    get([1, 2, 3], 'a'),
+    set([1, 4, 5], 'b'),
+    get([1, 6, 7], 'b'),
+    get([1, 8, 9], 'a'),
+  ]
+
+  test('over a delete: never allowed', () => {
+    const consumer = [get([1, 2, 3], 'a'), del([1, 4, 5]), get([1, 8, 9], 'a')]
+    expect(verdict([set([0, 1, 10], 'a', more), ...consumer], FAULTY)).toBe('applied-twice')
+  })
 
   test('over a plain write: allowed only during a fault, and not at SERIAL', () => {
     const calls = [set([0, 1, 10], 'a', more), ...others]

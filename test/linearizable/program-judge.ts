@@ -32,8 +32,8 @@ const CONTEXT_CALLS_MAX = 12
 const RELAXATIONS: Readonly<Record<string, Partial<ProgramRules>>> = Object.freeze({
   'order-after-unknown': { ordered: 'answered' },
   'call-order': { ordered: 'none' },
-  'applied-twice': { mayRepeat: () => true },
-  'atomic-undone': { mayRepeat: () => true, mayUndoAtomic: true },
+  'applied-twice': { mayRepeat: () => true, mayUndoDelete: true },
+  'atomic-undone': { mayRepeat: () => true, mayUndoDelete: true, mayUndoAtomic: true },
 })
 
 /** @param calls All calls on one key, in the order in which they were made. */

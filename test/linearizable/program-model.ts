@@ -20,6 +20,8 @@ export interface ProgramRules {
   readonly mayRepeat?: (call: ProgramCall) => boolean
   /** Whether a repeat may also replace the result of an atomic operation. */
   readonly mayUndoAtomic?: boolean
+  /** Whether a repeat may also bring back a deleted key. */
+  readonly mayUndoDelete?: boolean
 }
 
 interface State {
@@ -83,9 +85,10 @@ export class ProgramModel implements Model<State, ProgramCall> {
   }
 
   applyAgain(state: State, call: ProgramCall): readonly State[] {
-    const { mayRepeat, mayUndoAtomic } = this.rules
+    const { mayRepeat, mayUndoAtomic, mayUndoDelete } = this.rules
     if (!(state.isPlain || mayUndoAtomic) || !call.isPlain || !mayRepeat?.(call)) return []
     if (this.isOvertaken(state, call)) return []
+    if (state.value === null && !mayUndoDelete) return []
     const values = this.key.apply(state.value, call)
     return values.map((value) => this.intern({ ...state, value, isPlain: true }))
   }

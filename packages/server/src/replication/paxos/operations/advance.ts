@@ -129,6 +129,11 @@ export interface Task {
    */
   readonly isPlain?: boolean | undefined
   /**
+   * The plain write is a set. Such a retry does not run over a delete that may have followed its
+   * first attempt, because it would bring back a job that is done, or a session that has ended.
+   */
+  readonly isSet?: boolean | undefined
+  /**
    * Set if this node knows all earlier attempts: these stamps of plain writes, and the rounds in
    * `results`. The replicas can then be asked about them: see `Inquiry`.
    */
@@ -267,10 +272,12 @@ export function advance(input: AdvanceInput): Advance {
     return { state: 'done', result: null }
   }
   /** Whether an attempt that `done` does not list may have taken effect, and forbids another. */
-  const isForgotten = ({ tokens, sent, results, isPlain }: Task): boolean => {
+  const isForgotten = ({ tokens, sent, results, isPlain, isSet }: Task): boolean => {
     const firstAttempt = sent && (sent[0] ?? results?.keys().next().value)
     const began = momentOf(firstAttempt ?? tokens[0]!)
     if (isPlain !== true || sent !== undefined) return began <= since
+    const isGone = keyState.value === undefined && began <= momentOf(keyState.changed)
+    if (isSet === true && isGone) return true
     const plain = done.findLast(isPlainEntry)
     if (isAfterPlain || (plain !== undefined && stampOfPlain(plain) === keyState.changed))
       return false

@@ -150,6 +150,7 @@ export class Work implements RoundWork {
         transaction: task.transaction,
         comesBack: task.comesBack,
         isPlain: task.isPlain,
+        isSet: task.isSet,
         sent: job.sent,
         sentVersion: job.version,
         after: task.after,
