@@ -11,6 +11,8 @@ export interface KnownFailure {
   /** The name that the file passes to `testSeeds`. */
   readonly test: string
   readonly seed: number
+  /** The test stages the fault, so other seeds and worlds may show the symptom too. */
+  readonly isStaged?: boolean
   /** Matches the failure's message. It should not match a worse failure. */
   readonly symptom: RegExp
   readonly cause: string
@@ -21,17 +23,20 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
     file: 'test/sim/scenarios/busy-key.test.ts',
     test: 'scenario: a set stays in doubt for a whole attempt: it succeeds',
     seed: 1,
+    isStaged: true,
     symptom: /Received: "unknown: the operation may have been done earlier/,
     cause:
       'A plain write has met a round, and then waits for locks or lost rounds until its attempt ' +
       'ends after 250 ms. The node drops the stamps and ballots of that attempt. The retry has ' +
       'only a name, so it cannot ask the replicas. A cure must carry them through the client. ' +
-      'Found by the simulator, seed 70987828415 of version 0.6.0.',
+      'Found by the simulator, seed 70987828415 of version 0.6.0. Seeds 100000000069 and ' +
+      '100000000079 end in the same way, after slow rounds of two homes have used up an attempt.',
   },
   {
     file: 'test/sim/scenarios/distant-rounds.test.ts',
     test: 'scenario: a set at ALL from outside the home meets increments: it succeeds',
     seed: 1,
+    isStaged: true,
     symptom: /Received: "CASSIO_TIMEOUT"/,
     cause:
       'Such a write runs its rounds from outside the home. Each takes two trips across the link, ' +
@@ -43,17 +48,21 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
     file: 'test/sim/scenarios/distant-rounds.test.ts',
     test: 'scenario: clients in two distant homes set and get one key: all succeed',
     seed: 1,
+    isStaged: true,
     symptom: /Received: "CASSIO_TIMEOUT"/,
     cause:
       'Conflicting reads and writes need rounds of over 500 ms. That is longer than the leader ' +
       'gets for them, so each node runs its own, one node at a time. Plain writes overtake ' +
       'these rounds, because a promise defers them for only 250 ms. ' +
-      'Seed 140247831782 of version 0.6.0 showed it, with further rounds for writes at ONE.',
+      'Seed 140247831782 of version 0.6.0 showed it, with further rounds for writes at ONE. ' +
+      'So does seed 100000000069, at LOCAL_QUORUM. In seed 100000000079 such rounds leave a ' +
+      'write at ALL from inside a home 7 ms for the further round of `SerialService.reach`.',
   },
   {
     file: 'test/sim/scenarios/distant-rounds.test.ts',
     test: 'scenario: many callers ask for a lock in two homes: a later one comes last',
     seed: 1,
+    isStaged: true,
     symptom: /Received: "overtaken: [1-9]\d*"/,
     cause:
       "A round lets only one caller join a lock's line, because its time is the caller's fence. " +

@@ -71,7 +71,10 @@ function recordTimers() {
 
 function recordJobs() {
   const { postMessage } = Worker.prototype
-  Worker.prototype.postMessage = function (request, transfers) {
+  Worker.prototype.postMessage = function (
+    /** @type {any} */ request,
+    /** @type {any} */ transfers,
+  ) {
     const fromMs = performance.now()
     const onReply = (/** @type {{ type: string }} */ { type }) => {
       if (type === 'progress') return

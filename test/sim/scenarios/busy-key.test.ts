@@ -1,5 +1,5 @@
 import { CassioClient } from '@cassiopeia/client'
-import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
+import { type SimulatedCluster, startCluster } from '../../../packages/server/src'
 import { ConflictedKeys } from '../../../packages/server/src/replication/coordinator/conflicted-keys'
 import {
   askReplica,
