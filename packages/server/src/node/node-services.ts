@@ -176,6 +176,7 @@ function connectReplication({ parts, transport, all }: Wiring): Replication {
   const withCalls = { ...inner, calls }
   const coordinator = new Coordinator(store, local, stamper, counters, settings, withCalls)
   coordinator.setHints(parts.hints)
+  carrier.replayOwn = (cell, at) => coordinator.hinted.replay(cell, at)
   if (parts.tracing !== undefined) parts.tracing.coordination = coordinator.shared
   time.hybridMs = () => stamper.hybridMs
   const catchUp = (epoch: number) => all().membership.reach(epoch, CATCH_UP_MS)

@@ -99,7 +99,7 @@ export class Coordination {
   /** Set once the cluster map is known. */
   view: ClusterView | undefined
   /** Where writes are kept for replicas that missed them. */
-  hints: Pick<Hints, 'keep' | 'hasKeptBy'> | undefined
+  hints: Pick<Hints, 'keep' | 'keepDurably' | 'hasKeptBy' | 'wake'> | undefined
   /** Returns a member as the source of a read repair: see `StatementRepairs`. */
   sourceAt:
     | ((view: ClusterView, member: number) => { fetch(call: RepairFetch): Promise<RepairCells> })

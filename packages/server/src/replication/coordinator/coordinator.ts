@@ -3,7 +3,6 @@ import type { CellStore } from '@cassiopeia/storage'
 import type { Stamper } from '../../base/clock/stamper'
 import type { Counters } from '../../base/common/counters'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
-import type { Hints } from '../hints/hints'
 import type { LocalReplica } from '../replica/local-replica'
 import type { PartitionAccess } from '../replica/slice'
 import { Coordination, type CoordinationOptions, type CoordinationPorts } from './coordination'
@@ -31,7 +30,7 @@ import { WriteCoordinator } from './write-coordinator'
  *   that decides. Read `write-core.ts` and `read-core.ts` first.
  * - `MutationCoordinator` writes, and `SliceCoordinator` reads, several cells of one partition.
  * - `Coordination` holds what they share: the operations in flight and their deadlines.
- * - `HintedWrites` lets requests at ALL wait for the hints of writes at ONE.
+ * - `HintedWrites` keeps writes at ONE until a majority has them; requests at ALL wait for that.
  * - `RequestGate` makes new requests wait while the node is overloaded.
  */
 export class Coordinator {
@@ -71,8 +70,8 @@ export class Coordinator {
         else this.mutations.settle(write)
       },
     )
-    this.hinted = new HintedWrites(this.shared, (write) => this.writes.onClosing(write))
     this.reads = new ReadCoordinator(this.shared)
+    this.hinted = new HintedWrites(this.shared, this.reads, (write) => this.writes.onClosing(write))
     this.writes = new WriteCoordinator(this.shared, this.reads, this.hinted)
     this.mutations = new MutationCoordinator(this.shared)
     this.slices = new SliceCoordinator(this.shared)
@@ -135,7 +134,7 @@ export class Coordinator {
     serial.awaitHints = (key, deadlineMs) => this.hinted.awaitAll(key, deadlineMs)
   }
 
-  setHints(hints: Pick<Hints, 'keep' | 'hasKeptBy'>): void {
+  setHints(hints: Coordination['hints']): void {
     this.shared.hints = hints
   }
 

@@ -49,6 +49,7 @@ export type SerialWrites = Pick<
   | 'reach'
   | 'lookUpCell'
   | 'isReachable'
+  | 'isPurged'
   | 'awaitCell'
   | 'awaitHints'
   | 'applyPlain'

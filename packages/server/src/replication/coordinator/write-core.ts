@@ -120,8 +120,10 @@ export class WriteCore {
   sent(replica: number): void {
     const outcome = this.outcomes[replica]
     invariant(
-      outcome === UNSENT || outcome === ReplicaOutcome.overloaded,
-      'a replica gets a write again only if it had no space for it',
+      outcome === UNSENT ||
+        outcome === ReplicaOutcome.overloaded ||
+        outcome === ReplicaOutcome.promised,
+      'a replica gets a write again only if it has put the write off',
     )
     this.outcomes[replica] = PENDING
     this.pending |= 1 << replica

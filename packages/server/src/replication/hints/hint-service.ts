@@ -115,6 +115,13 @@ class HintService implements Hints {
     if (this.ticker === undefined) this.armTick()
   }
 
+  async keepDurably(memberId: string, partition: number, cell: Buffer): Promise<boolean> {
+    const writer = (this.members.get(memberId) ?? this.join(memberId))?.writer
+    const kept = writer?.keepDurably(partition, cell)
+    this.armTick()
+    return (await kept) === true
+  }
+
   onAnswer(token: number, outcome: ReplicaOutcome): void {
     const hint = this.tokens.take(token)
     hint?.sender.onAnswer(hint, outcome)

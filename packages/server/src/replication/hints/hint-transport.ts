@@ -41,6 +41,8 @@ export class HintTransport implements HintOwner {
   hints: Hints | undefined
   onHintDropped: (partition: number) => void = () => {}
   onHintsLost: () => void = () => {}
+  /** See `HintedWrites.replay`. */
+  replayOwn: (cell: Buffer, at: number) => Promise<ReplicaOutcome> | undefined = () => undefined
   /** Replays hints that a whole datacenter shares. Created on first use. */
   private shared: DatacenterHints | undefined
   /** Bytes that `RemoteRate` has granted, and that are not sent yet. */
@@ -98,6 +100,11 @@ export class HintTransport implements HintOwner {
       return this.shared.send(view, datacenter, token, cell, at, partition, rest)
     }
     const member = view.seatOf(memberId)
+    if (member >= 0 && member === view.ownIndex) {
+      const replay = this.replayOwn(cell, at)
+      void replay?.then((outcome) => this.hints!.onAnswer(token, outcome))
+      return replay !== undefined
+    }
     if (!view.rowOf(partition).targets.includes(member)) {
       // The member no longer holds the partition, so the hint is dropped. The present replicas have
       // been compared with the member.

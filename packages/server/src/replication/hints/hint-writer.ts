@@ -41,8 +41,8 @@ interface Tail {
 }
 
 /**
- * Collects the hints for one member, and appends them to that member's hint files. No request waits
- * for these writes: hints that the disk refuses are dropped and reported.
+ * Collects the hints for one member, and appends them to that member's hint files. Only
+ * `keepDurably` waits for these writes. Hints that the disk refuses are dropped and reported.
  */
 export class HintWriter {
   /** Bytes that are not in a file yet. */
@@ -60,6 +60,8 @@ export class HintWriter {
   private syncTimer: Timer | undefined
   private pausedUntilMs = Number.NEGATIVE_INFINITY
   private readonly background = new Set<Promise<void>>()
+  /** Counts dropped batches and failed syncs. */
+  private failures = 0
   private hasDirectory = false
   private isClosed = false
 
@@ -105,6 +107,16 @@ export class HintWriter {
     if (this.writing !== undefined) return
     if (this.full.length > 0) this.write()
     else this.gatherTimer ??= this.ports.timers.after(GATHER_MS, () => this.write())
+  }
+
+  async keepDurably(partition: number, cell: Buffer): Promise<boolean> {
+    if (this.refusalOf(cell.length) !== undefined) return false
+    const { failures } = this
+    this.keep(partition, cell, 0)
+    if (this.writing === undefined) this.write()
+    await this.writing
+    await Promise.all([this.tail && this.sync(this.tail), ...this.background])
+    return this.failures === failures
   }
 
   /** Closes the current file without a sync. Call it when none of its hints is needed any more. */
@@ -280,6 +292,7 @@ export class HintWriter {
   }
 
   private drop(batch: GatheredBatch, reason: string): void {
+    this.failures += 1
     this.count(-batch.bytes)
     batch.forEach((partition) => {
       this.ledger.onDropped(partition, reason)
@@ -295,8 +308,7 @@ export class HintWriter {
 
   /**
    * Makes the written hints durable. After a failed sync nothing more is appended to this file,
-   * because the operating system may have lost any of its bytes. That is tolerable: no acknowledged
-   * write depends on a hint.
+   * because the operating system may have lost any of its bytes.
    */
   private async sync(tail: Tail): Promise<void> {
     const { bytes } = tail.file
@@ -307,6 +319,7 @@ export class HintWriter {
       tail.isEntrySynced = true
       tail.syncedBytes = bytes
     } catch (error) {
+      this.failures += 1
       tail.isSpoilt = true
       const { message: reason } = error as Error
       this.ledger.logger.warn('hints cannot be synced', { reason, path: tail.file.path })

@@ -3,7 +3,8 @@ import type { HintStatus, ReplicaOutcome } from '@cassiopeia/protocol'
 /**
  * Hinted handoff. Hints are writes that a replica has missed. Their coordinator stores them until
  * the replica is back, so that the replica catches up within seconds. Hints guarantee nothing: if
- * one is lost, repair copies the write later. A hint never counts as an acknowledgement.
+ * one is lost, repair copies the write later. A hint never counts as an acknowledgement. Only the
+ * hints that a node addresses to itself differ in both respects: see `HintedWrites`.
  *
  * `hint-service.ts` implements this interface. For each member it has:
  * - a `HintLog`, which lists the member's files (`hint-format.ts` defines their bytes);
@@ -37,6 +38,9 @@ export interface Hints {
     at: number,
     rest?: readonly Buffer[],
   ): void
+
+  /** Like `keep`, but waits for the disk. @returns whether the hint is durable. Never rejects. */
+  keepDurably(memberId: string, partition: number, cell: Buffer): Promise<boolean>
 
   /** Handles the answer to the hint that was sent with `token`. Late answers are ignored. */
   onAnswer(token: number, outcome: ReplicaOutcome): void

@@ -63,16 +63,6 @@ export function hintIdsOf(view: ClusterView): ReadonlyMap<string, string> {
   return ids
 }
 
-/** Returns the ids under which hints for these members may be kept. */
-export function hintIdsFor(view: ClusterView, seats: readonly number[]): string[] {
-  const members = view.everyone.filter((seat) => seats.includes(seat))
-  const shared = view.hasDatacenters ? members.map((seat) => view.datacenterOf(seat)!) : []
-  return [
-    ...members.map((seat) => view.map.seats[seat]!),
-    ...[...new Set(shared)].map((name) => hintIdOf(view, name)),
-  ]
-}
-
 function hintIdOf(view: ClusterView, datacenter: string): string {
   return hintIdsOf(view).get(datacenter)!
 }

@@ -28,7 +28,7 @@ export interface OpenPromise {
   /** The store has taken a cell that will lift the promise once it is written. */
   isSuperseded?: boolean
   /** The promise answers a prepare, so its round is under way. Not kept over a restart. */
-  readonly isPrepared?: boolean
+  isPrepared?: boolean
 }
 
 /** A round that is under way has precedence over plain writes for this long after its ballot. */

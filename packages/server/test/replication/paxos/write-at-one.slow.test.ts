@@ -18,6 +18,7 @@ import { byTier, deepOnly } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { readAsSerial } from '../../../src/replication/coordinator/plain-operations'
 import { advance } from '../../../src/replication/paxos/operations/advance'
+import { askReplica, Step as PaxosStep, StepKind } from '../../../src/replication/paxos/steps/step'
 import { isWeakCell, markStrength } from '../../../src/replication/replica/weak-writes'
 import { connectClient, withCluster } from '../../node/support'
 import { RespClient } from '../../protocols/redis/resp-client'
@@ -29,10 +30,10 @@ const KEY = Buffer.from('k')
 const NO_HINTS = { hintBytesMax: 0 }
 
 interface Stages {
-  readonly old?: { readonly value: string; readonly ttlMs?: number }
+  readonly old?: { readonly value: string; readonly ttlMs?: number } | null
   readonly write?: Step
   readonly read?: Step
-  readonly node?: { readonly hintBytesMax: number }
+  readonly node?: { readonly hintBytesMax?: number; readonly repairLagMs?: number }
 }
 
 const readAtAll: Step = (client, cluster) => cluster.run(client.get('k', { consistency: 'ALL' }))
@@ -53,7 +54,8 @@ async function valueAfter(
     { nodes: 3, seed: 7, node: { partitionBits: byTier(10, 12), ...node } },
     async (cluster) => {
       const client = await connectClient(cluster)
-      await cluster.run(client.set('k', old.value, { consistency: 'ALL', ttlMs: old.ttlMs }))
+      if (old)
+        await cluster.run(client.set('k', old.value, { consistency: 'ALL', ttlMs: old.ttlMs }))
       cluster.partition([
         [0, 1],
         [2, 'client'],
@@ -233,13 +235,14 @@ describe('write at ONE: a round has missed it', () => {
 })
 
 describe('write at ONE: a failed write has replaced its only copy', () => {
-  /** Stores a plain write on node 2 alone. */
+  /** Stores a plain write on one node alone. */
   async function storeAlone(
     cluster: SimulatedCluster,
     text: string,
     isWeak: boolean,
+    node = 2,
   ): Promise<unknown> {
-    const { serial, stamper, local } = partsOf(cluster, 2)
+    const { serial, stamper, local } = partsOf(cluster, node)
     const cell = Buffer.alloc(cellBytes(KEY.length, text.length))
     writeCell(cell, 0, KEY, Buffer.from(text), 0, ValueKind.text)
     while (!stamper.stamp(cell, CELL_STAMP_AT))
@@ -294,6 +297,61 @@ describe('write at ONE: a failed write has replaced its only copy', () => {
       return cluster.run(found)
     }
     expect(await valueAfter(round(), { write: inTurn(setAtOne, fail), read })).toBe('new')
+  })
+
+  /** Holds back the hints of node 2, except for the nodes in `open`, while `step` runs. */
+  function beforeHints(step: (open: Set<number>) => Step): Step {
+    return async (client, cluster) => {
+      const { carrier } = partsOf(cluster, 2)
+      const open = new Set<number>()
+      const delay = jest
+        .spyOn(carrier, 'isLive')
+        .mockImplementation((id) => open.has(cluster.contactPoints.indexOf(carrier.addressOf(id))))
+      await inTurn(pause, step(open))(client, cluster)
+      delay.mockRestore()
+      return readAtAll(client, cluster)
+    }
+  }
+  const repair: Step = (client, cluster) => cluster.run(client.repair())
+
+  test('failed writes dominate its hints, and rounds undo these too: it stays', async () => {
+    const read = beforeHints((open) => async (client, cluster) => {
+      for (const node of [0, 1]) {
+        await cluster.run(storeAlone(cluster, 'failed', false, node))
+        open.add(node)
+        await inTurn(pause, pause)(client, cluster)
+        const { replica } = partsOf(cluster, node).serial.steps.parts
+        const silence = jest.spyOn(replica, 'prepare').mockImplementation(() => {})
+        await inTurn(round(), pause)(client, cluster)
+        silence.mockRestore()
+      }
+    })
+    const node = { repairLagMs: 600_000 }
+    expect(await valueAfter(round(), { write: inTurn(setAtOne, fail), read, node })).toBe('new')
+  })
+
+  test.each([
+    ['has an older value', {}],
+    ['is new', { old: null }],
+  ])('repair overtakes its hints, and the key %s: it stays', async (_, stages) => {
+    const read = beforeHints(() => repair)
+    const write = inTurn(setAtOne, fail, pause)
+    expect(await valueAfter(round(), { ...stages, write, read })).toBe('new')
+  })
+
+  test('a later delete is purged before its hints arrive: it does not return', async () => {
+    const purge: Step = async (client, cluster) => {
+      await cluster.run(client.del('k', { consistency: 'ALL' }))
+      await inTurn(pause, pause, pause, repair, pause)(client, cluster)
+      for (const node of [0, 1, 2]) await cluster.run(partsOf(cluster, node).store.compact())
+      const { cell } = await cluster.run<Internal>(partsOf(cluster, 0).serial.lookUpCell(KEY))
+      expect(cell).toBeUndefined()
+    }
+    const read = inTurn(
+      beforeHints(() => purge),
+      readLater,
+    )
+    expect(await valueAfter(pause, { read })).toBeUndefined()
   })
 
   test.each([
@@ -371,7 +429,11 @@ describe('write at ONE: a failed write has replaced its only copy', () => {
       [true, undefined],
       inTurn(round({ next: null }), cutOff),
     ],
-    ['a round on a node that is cut off', ['unknown', 'old'], inTurn(round(), cutOff)],
+    [
+      'a round on a node that is cut off and has no hints',
+      ['unknown', 'old'],
+      inTurn(round(), cutOff),
+    ],
   ])('its timestamp is below %s: the receipt fits the value', async (_, expected, stage) => {
     const node = { partitionBits: 10, ...NO_HINTS }
     await withCluster({ nodes: 3, seed: 7, node }, async (cluster) => {
@@ -391,6 +453,22 @@ describe('write at ONE: a failed write has replaced its only copy', () => {
       await cluster.run(client.disconnect())
     })
   })
+
+  test('its timestamp is below a round on a node that is cut off: it survives a power cut', () =>
+    withCluster({ nodes: 3, seed: 7, node: { partitionBits: 10 } }, async (cluster) => {
+      const client = await connectClient(cluster)
+      await cluster.run(client.set('k', 'old'))
+      await cluster.advance(100)
+      const timestamp = Math.floor(cluster.clientPorts().clock.wallMs()) - 50
+      await inTurn(round(), cutOff)(client, cluster)
+      const receipt = await cluster.run(client.set('k', 'new', { timestamp, consistency: 'ONE' }))
+      cluster.powerCut(2)
+      await cluster.run(cluster.restart(2))
+      cluster.heal()
+      await pause(client, cluster)
+      expect([receipt.superseded, await readAtAll(client, cluster)]).toEqual([false, 'new'])
+      await cluster.run(client.disconnect())
+    }))
 
   test('a write at QUORUM that the failed write supersedes never appears', async () => {
     const node = { partitionBits: 10, ...NO_HINTS }
@@ -446,6 +524,24 @@ test('write at ONE: failing writes replace others on a cut-off node: unrelated k
       await Promise.all([client.disconnect(), other.disconnect()])
     })
   }))
+
+test.each([
+  ['silent', 0],
+  ['down', 15_000],
+])('write at ONE: its replica has promised a round, and the others are %s: it succeeds', (_, ms) =>
+  withCluster({ nodes: 3, seed: 7, node: { partitionBits: 10 } }, async (cluster) => {
+    const redis = await RespClient.dial(cluster, 2)
+    await cluster.run(redis.ask('CASSIO.CONSISTENCY', 'ONE'))
+    cluster.partition([[0, 1], [2]])
+    await cluster.advance(ms)
+    const { serial } = partsOf(cluster, 2)
+    const prepare = new PaxosStep(StepKind.prepare, 1, serial.partitionOf(KEY), KEY)
+    prepare.ballot = Buffer.from(serial.newToken(), 'hex')
+    await cluster.run(askReplica(serial.steps, prepare))
+    expect(await cluster.run(redis.ask('SET', 'k', 'new'))).toBe('OK')
+    expect(String(await cluster.run(redis.ask('GET', 'k')))).toBe('new')
+  }),
+)
 
 test('write at QUORUM: it has failed, and a round has missed it: it never appears', async () => {
   await withCluster({ nodes: 3, seed: 7, node: { partitionBits: 10 } }, async (cluster) => {

@@ -11,8 +11,7 @@ it('repair: keyspaces: compares what was written, also if its leader has missed 
   expect(total()).toBe(BLOCK)
 
   // Node 0 misses the writes, and gets no hints. It is the first replica of a third of them.
-  for (const node of [1, 2])
-    cluster.node(node).coordinator.setHints({ keep: () => {}, hasKeptBy: () => false })
+  for (const node of [1, 2]) cluster.node(node).coordinator.setHints(undefined)
   cluster.kill(0)
   await cluster.advance(2_000)
   const keys = Array.from({ length: 12 }, (_, i) => key(`k${i}`))

@@ -161,7 +161,8 @@ export interface Task {
   /**
    * A plain cell that rounds may have missed (`home.ts`, `weak-writes.ts`). If its stamp is above
    * `KeyState.precedence`, it takes effect in place of `run`, as if it had arrived in time. The
-   * task's name must be later than the cell's stamp.
+   * task's name must be later than the cell's stamp. With `ifForgotten`, the cell may be older than
+   * repair's proofs, so it is not applied if a later tombstone may have been purged.
    */
   readonly plain?: Buffer | undefined
   /**
@@ -287,7 +288,12 @@ export function advance(input: AdvanceInput): Advance {
   }
   const carryOut = (task: Task, stamp: StampText): TaskOutcome => {
     if (mustWait(task, keyState)) return { state: 'locked' }
-    if (task.plain !== undefined) return applyPlain(task.plain, stamp)
+    if (task.plain !== undefined) {
+      const isEmpty = (keyState.precedence ?? keyState.changed) === NO_STAMP
+      const mayBeDeleted = isEmpty && momentOf(stampText(task.plain, CELL_STAMP_AT)) <= since
+      if (!mayBeDeleted || task.ifForgotten === undefined) return applyPlain(task.plain, stamp)
+      return { state: 'done', result: task.ifForgotten }
+    }
     const isNew = !task.isNamed && !task.isRepeat && task.isPlain !== true
     const earlier = isNew ? undefined : done.find(({ token }) => task.tokens.includes(token))
     if (earlier !== undefined) {
