@@ -1,8 +1,10 @@
+import { REPLAYS_MAX } from '../../../packages/server/src/replication/coordinator/hinted-writes'
 import { LINGERING_MAX } from '../../../packages/server/src/replication/coordinator/mutation-coordinator'
 import { SWEEPS_AT_A_TIME } from '../../../packages/server/src/services/leases/lease-keeper'
 import { CHANGE_MUTATIONS_MAX } from '../../../packages/server/src/services/tables/sweep/change-writer'
 import { STEP_PARTITIONS } from '../../../packages/server/src/services/tables/sweep/dead-tables'
 import type { History, OperationRecord } from '../history'
+import { MINORITY_KEYS } from '../protocols/minorities'
 import type { Violation } from '.'
 
 /**
@@ -29,7 +31,11 @@ export function checkBounds({ plan, peaks, records }: History): Violation[] {
   // The keeper of leases deletes the heartbeats of ended sessions, with one request for each sweep.
   // After a fault, many sweeps are due together (seed 40101099538).
   const keeperMax = plan.workloads?.names.includes('leases') === true ? SWEEPS_AT_A_TIME : 0
-  const requestsMax = ATTEMPTS * callsAtOnce(records) + REQUESTS_SLACK + sweepMax + keeperMax
+  const calls = plan.workloads?.names.includes('minorities') ? MINORITY_KEYS : callsAtOnce(records)
+  // A node reads the key of each own hint that it replays. Only weak writes leave such hints.
+  const hasWeakCalls = records.some(({ level }) => level !== 'QUORUM' && level !== 'ALL')
+  const replaysMax = hasWeakCalls || plan.workloads !== undefined ? REPLAYS_MAX : 0
+  const requestsMax = ATTEMPTS * calls + REQUESTS_SLACK + sweepMax + keeperMax + replaysMax
   for (const { node, inFlight, unanswered, lingeringMutations, memoryBytes, hintBytes } of peaks) {
     const judge = (what: string, value: number, most: number) => {
       if (value <= most) return

@@ -13,7 +13,7 @@
  *
  * Circles outlast changes of members, factors and the home. The lower levels belong to none. They
  * promise something only where replicas never change and no round rewrites a key: then two calls
- * see each other if their replicas must overlap.
+ * see each other if their replicas must overlap. Among plain calls, a read at ALL sees every write.
  *
  * A lost datacenter takes a call with it if all replicas that answered the call can have been
  * there, and the call has not had time to cross the link. Every other call keeps its circles.
@@ -46,6 +46,8 @@ export class DatacenterPromises implements Promises {
   private readonly loss: DatacenterLoss | undefined
   private readonly isHomeFixed: boolean
   private readonly isLayoutFixed: boolean
+  /** The run has only plain calls, and its members do not change. */
+  private readonly isPlain: boolean
   private readonly countsReplicas: boolean
   /** The verdicts so far, by the scopes of both calls. */
   private readonly verdicts = new Map<string, boolean>()
@@ -55,12 +57,12 @@ export class DatacenterPromises implements Promises {
     this.loss = loss
     this.isHomeFixed = !HOME_KINDS.some((kind) => plan.kinds.includes(kind))
     this.isLayoutFixed = !LAYOUT_KINDS.some((kind) => plan.kinds.includes(kind))
-    const hasRounds = repeatsWrites(plan) || records.some(({ isAtomic }) => isAtomic)
-    this.countsReplicas = plan.mood !== 'members' && !hasRounds
+    this.isPlain = plan.mood !== 'members' && !records.some(({ isAtomic }) => isAtomic)
+    this.countsReplicas = this.isPlain && !repeatsWrites(plan)
   }
 
   scopeOf(call: OperationRecord): string {
-    return `${call.level} ${call.datacenter} ${call.isAtomic} ${this.eraOf(call)}`
+    return `${call.level} ${call.datacenter} ${call.isAtomic} ${call.verb === 'get'} ${this.eraOf(call)}`
   }
 
   meet(earlier: OperationRecord, later: OperationRecord): boolean {
@@ -81,6 +83,8 @@ export class DatacenterPromises implements Promises {
 
   private judge(earlier: OperationRecord, later: OperationRecord): boolean {
     if (this.countsReplicas) return this.overlap(earlier, later)
+    if (this.isPlain && later.level === 'ALL' && later.verb === 'get' && earlier.verb !== 'get')
+      return true
     const era = this.eraOf(later)
     if (this.mayBeLost(earlier) && (era === 'during' || era === 'after')) return false
     const [first, second] = [this.circlesOf(earlier), this.circlesOf(later)]

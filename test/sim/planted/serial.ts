@@ -3,6 +3,7 @@ import {
   hasGivenStamp,
   KEY_KINDS,
   kindOfKey,
+  ReplicaOutcome,
   STAMP_BYTES,
 } from '@cassiopeia/protocol'
 import { HintedWrites } from '../../../packages/server/src/replication/coordinator/hinted-writes'
@@ -11,7 +12,14 @@ import { WeakGuard } from '../../../packages/server/src/replication/paxos/accept
 import { SerialService } from '../../../packages/server/src/replication/paxos/serial-service'
 import { LocalReplica } from '../../../packages/server/src/replication/replica/local-replica'
 import { PurgeRecord } from '../../../packages/server/src/replication/replica/purge-record'
-import { type PlantedBug, replace } from './planted-bug'
+import { around, type PlantedBug, replace } from './planted-bug'
+
+const IN_MINORITIES = {
+  workload: 'minorities',
+  needs: [],
+  seedsMax: 20,
+  rules: ['acknowledged-write-lost'],
+}
 
 /** Bugs where plain writes and atomic operations meet on one key. */
 export const SERIAL_BUGS: readonly PlantedBug[] = [
@@ -81,11 +89,22 @@ export const SERIAL_BUGS: readonly PlantedBug[] = [
     plant: () => replace(SerialService, 'seesWeakWrites', () => () => false),
   },
   {
-    // It takes three cuts in a certain order, and hints that are slower than the read.
-    rig: 'tests',
     name: 'a read at ALL does not wait for the hints of a write at ONE',
-    suites: ['test/sim/scenarios/hinted-write'],
+    ...IN_MINORITIES,
     plant: () => replace(HintedWrites, 'awaitAll', () => async () => {}),
+  },
+  {
+    name: 'a coordinator drops its own hint of a write at ONE',
+    ...IN_MINORITIES,
+    plant: () => replace(HintedWrites, 'replay', () => async () => ReplicaOutcome.applied),
+  },
+  {
+    // It needs a purge while the hint waits.
+    rig: 'tests',
+    name: 'an own hint is applied after a later tombstone was purged',
+    suites: ['packages/server/test/replication/paxos/write-at-one'],
+    tests: 'a later delete is purged',
+    plant: around(SerialService, 'applyPlain', (_, apply, plain, untilMs) => apply(plain, untilMs)),
   },
   {
     // No workload gives one whole stamp to several values.

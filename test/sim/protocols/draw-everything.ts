@@ -21,9 +21,12 @@ const WAIT_MS = 300
 export function withEverything(plan: Plan): Plan {
   const random = new KeyedRandom(plan.seed, 'plan:everything')
   const hasSchemes = plan.sites !== undefined && !plan.sites.hasNoScheme
-  // The traffic between datacenters can only be measured alone.
+  // The traffic between datacenters can only be measured alone, and `minorities` cuts links.
   const names = Object.keys(WORKLOADS).filter(
-    (name) => name !== 'traffic' && (hasSchemes || !DATACENTER_WORKLOADS.includes(name)),
+    (name) =>
+      name !== 'traffic' &&
+      name !== 'minorities' &&
+      (hasSchemes || !DATACENTER_WORKLOADS.includes(name)),
   )
   const keys = plan.keys.slice(0, KEYS_MAX)
   const plain = plan.operations.map((calls) => calls.filter(({ key }) => keys.includes(key)))

@@ -4,7 +4,7 @@ import type { FaultKind } from '../faults'
 import type { Plan } from '../plan'
 import type { ProgramStyle } from '../programs/programs'
 import { BYTE_FAULTS, IN_DEFAULT_KEYSPACE } from './scene'
-import { DATACENTER_WORKLOADS, WORKLOADS } from './workloads'
+import { DATACENTER_WORKLOADS, LONE_WORKLOADS, WORKLOADS } from './workloads'
 
 /** The workloads of a run. Each draws the rest from the plan's seed. */
 export interface PlannedWorkloads {
@@ -35,6 +35,18 @@ const LARGE_SHARE = 0.5
 const BACKUP_SHARE = 0.08
 /** In them, proofs move on several times. */
 const BACKUP_REPAIR = { antiEntropy: true, repairIntervalMs: 2_000, repairLagMs: 300 }
+/** The share of runs without datacenters that have the workload `minorities`. */
+const MINORITY_SHARE = 0.05
+/** Its promise needs the hints, so its runs have only faults and limits that lose none. */
+const MINORITY_FAULTS: readonly FaultKind[] = [
+  'delay',
+  'split',
+  'reset',
+  'skew',
+  'drift',
+  'slowDisk',
+]
+const MINORITY_HINTS = { hintBytesMax: 16 * 1024 * 1024, hintAgeMaxMs: 600_000 }
 /** The shares of the runs with datacenters that have these workloads, and no other. */
 const LONE_SHARES = { keyspaces: 0.25, traffic: 0.04, neighbours: 0.15 }
 export const SMALL_COLLECTION_BYTES = 24
@@ -51,6 +63,7 @@ export function withProtocols(plan: Plan): Plan {
   const hasBackups = alone === 'backups'
   const workloads = drawWorkloads(random, alone)
   const { names } = workloads
+  if (alone === 'minorities') return withMinorities(plan, workloads)
   const mayBeCalm = plan.mood !== 'members' && !hasBackups
   const mustBeCalm = plan.mood === 'calm' || alone === 'traffic'
   const isCalm = mustBeCalm || (mayBeCalm && random.chance(CALM_SHARE))
@@ -81,6 +94,19 @@ export function withProtocols(plan: Plan): Plan {
   }
 }
 
+/** The workload cuts links itself, so the run has no other calls. Its members do not change. */
+function withMinorities(plan: Plan, workloads: PlannedWorkloads): Plan {
+  const { staysDead: _, ...rest } = forWorkloads(plan, (kind) => MINORITY_FAULTS.includes(kind))
+  return {
+    ...rest,
+    mood: plan.mood === 'members' ? 'mixed' : plan.mood,
+    node: { ...rest.node, ...MINORITY_HINTS },
+    keys: plan.keys.slice(0, 1),
+    operations: plan.operations.map(() => []),
+    workloads,
+  }
+}
+
 /** Returns the workloads of a seed without datacenters, far faster than its whole plan is drawn. */
 export function workloadsOf(seed: number): PlannedWorkloads {
   return drawWorkloads(new KeyedRandom(seed, 'plan:protocols'), drawLoneWorkload({ seed }))
@@ -88,7 +114,7 @@ export function workloadsOf(seed: number): PlannedWorkloads {
 
 function drawWorkloads(random: KeyedRandom, alone: string | undefined): PlannedWorkloads {
   const all = Object.keys(WORKLOADS).filter(
-    (name) => name !== 'backups' && !DATACENTER_WORKLOADS.includes(name),
+    (name) => !LONE_WORKLOADS.includes(name) && !DATACENTER_WORKLOADS.includes(name),
   )
   const draw = () => all[random.below(all.length)]!
   const drawn = [...new Set(random.chance(PAIR_SHARE) ? [draw(), draw()] : [draw()])]
@@ -114,8 +140,9 @@ export function forWorkloads(plan: Plan, isKept: (kind: FaultKind) => boolean): 
 /** Draws whether a run has one of the workloads that need it for themselves. */
 function drawLoneWorkload({ seed, sites }: Pick<Plan, 'seed' | 'sites'>): string | undefined {
   if (new KeyedRandom(seed, 'plan:backups').chance(BACKUP_SHARE)) return 'backups'
-  if (sites === undefined || sites.hasNoScheme) return undefined
   let draw = new KeyedRandom(seed, 'plan:lone').unit()
+  if (sites === undefined) return draw < MINORITY_SHARE ? 'minorities' : undefined
+  if (sites.hasNoScheme) return undefined
   for (const [name, share] of Object.entries(LONE_SHARES)) {
     if (draw < share) return name
     draw -= share

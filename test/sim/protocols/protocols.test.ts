@@ -4,7 +4,7 @@ import { formatFailure } from '../report'
 import { runPlan } from '../run'
 import { isSmallPlan } from '../small-plan'
 import { type PlannedWorkloads, workloadsOf } from './draw-protocols'
-import { DATACENTER_WORKLOADS, WORKLOADS } from './workloads'
+import { DATACENTER_WORKLOADS, LONE_WORKLOADS, WORKLOADS } from './workloads'
 
 /** A run has several workloads, so one run serves the tests of all of them. */
 const runs = new Map<Plan, ReturnType<typeof runPlan>>()
@@ -13,7 +13,7 @@ const runs = new Map<Plan, ReturnType<typeof runPlan>>()
 function suitsGate({ names, workers, pauseMs }: PlannedWorkloads): boolean {
   if (workers !== 3 || pauseMs < 80) return false
   const left = NAMES.filter((name) => ![...runs.keys()].some((each) => hasWorkload(each, name)))
-  const pairable = left.filter((name) => name !== 'backups')
+  const pairable = left.filter((name) => !LONE_WORKLOADS.includes(name))
   if (pairable.length < 2) return names.length === 1
   return names.length === 2 && names.every((name) => left.includes(name))
 }
@@ -38,8 +38,8 @@ function runWith(name: string, mood: string): ReturnType<typeof runPlan> {
 const NAMES = Object.keys(WORKLOADS).filter((name) => !DATACENTER_WORKLOADS.includes(name))
 
 describe.each(NAMES)('simulation: workload %s', (name) => {
-  // A run with backups costs as much as two others.
-  const testInTier = name === 'backups' ? deepTest : test
+  // A run with such a workload costs as much as two others.
+  const testInTier = LONE_WORKLOADS.includes(name) ? deepTest : test
   testInTier.each([...deepOnly('calm'), 'mixed'])('a %s run: all rules hold', async (mood) => {
     const result = await runWith(name, mood)
     if (result.violations.length > 0) throw new Error(formatFailure(result))

@@ -6,6 +6,7 @@ import { followers } from './followers'
 import { keyspaces } from './keyspaces'
 import { locks } from './locks'
 import { messages } from './messages'
+import { minorities } from './minorities'
 import { neighbours } from './neighbours'
 import { outages } from './outages'
 import { pipelines } from './pipelines'
@@ -33,10 +34,14 @@ export const WORKLOADS: Readonly<Record<string, (scene: Scene) => Workload>> = O
   tables,
   collections,
   backups,
+  minorities,
   keyspaces,
   neighbours,
   traffic,
 })
+
+/** The workloads that have a run to themselves, also without datacenters. */
+export const LONE_WORKLOADS: readonly string[] = ['backups', 'minorities']
 
 /** The workloads that only runs with datacenters have. */
 export const DATACENTER_WORKLOADS: readonly string[] = ['keyspaces', 'neighbours', 'traffic']
