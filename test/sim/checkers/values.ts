@@ -6,6 +6,11 @@ import { hasUncountedSleep, sleptMs } from './slept'
 
 /** How far a stamp may lie ahead of the clock of its node for other reasons than the clock. */
 const STAMP_SLACK_MS = 200
+/**
+ * The SDK gives a write after an unknown one a floor: a node's clock, plus the round trip of the ping
+ * that read it, up to this limit. Only a starved node answers pings that late (seed 74).
+ */
+const SLOW_PING_MS_MAX = 1_000
 
 /** Every value read was written, to that key, by a write that was begun and did not fail. */
 export function checkValues(history: History): Violation[] {
@@ -53,5 +58,7 @@ export function checkValues(history: History): Violation[] {
  */
 function stampAheadMs(history: History): number {
   const { plan, deaths } = history
-  return STAMP_SLACK_MS + clockBounds(history).aheadMs + deaths * 2 * plan.node.reserveAheadMs
+  const isStarved = plan.faults.some(({ action }) => action.type === 'slowProcessor')
+  const slackMs = isStarved ? SLOW_PING_MS_MAX : STAMP_SLACK_MS
+  return slackMs + clockBounds(history).aheadMs + deaths * 2 * plan.node.reserveAheadMs
 }
