@@ -1,6 +1,8 @@
 import type { Ports } from '@cassiopeia/env'
 import type { NodeConnection } from './node-connection'
 
+const STEP_MS = 1
+
 /**
  * Sends each connection's output once, at the end of the event-loop turn, however many calls were
  * made in that turn. Large output is sent earlier.
@@ -28,9 +30,14 @@ export class TurnFlusher {
     connection.push(this.turnMs, this.epoch())
   }
 
-  /** The current time. It is cached while a flush is pending, which is exact enough for calls. */
+  /**
+   * The current time. While a flush is pending it advances in steps of `STEP_MS`, which is exact
+   * enough for calls, and saves each of them a reading of the wall clock (see `WakeDetector`).
+   */
   nowMs(): number {
-    return this.outputs.length > 0 ? this.turnMs : this.ports.clock.monotonicMs()
+    const nowMs = this.ports.clock.monotonicMs()
+    if (this.outputs.length === 0 || nowMs - this.turnMs >= STEP_MS) this.turnMs = nowMs
+    return this.turnMs
   }
 
   private readonly flush = (): void => {

@@ -1,6 +1,5 @@
-import { performance } from 'node:perf_hooks'
 import type { Clock } from '../ports/clock'
-import { withRealTime } from '../program-scope'
+import { realTime } from '../real-time'
 
 /**
  * If the wall clock shows a time before this date, the clock has not been set yet. Machines without
@@ -9,17 +8,14 @@ import { withRealTime } from '../program-scope'
  */
 const EARLIEST_MS = Date.UTC(2025, 0, 1)
 
-const readMonotonic = () => performance.now()
-const readWall = () => Date.now()
-
 export class NodeClock implements Clock {
   readonly earliestMs = EARLIEST_MS
 
   monotonicMs(): number {
-    return withRealTime(readMonotonic)
+    return realTime.monotonicMs()
   }
 
   wallMs(): number {
-    return withRealTime(readWall)
+    return realTime.wallMs()
   }
 }

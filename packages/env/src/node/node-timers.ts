@@ -1,6 +1,5 @@
-import { performance } from 'node:perf_hooks'
 import type { Timer, Timers } from '../ports/timers'
-import { withRealTime } from '../program-scope'
+import { realTime } from '../real-time'
 
 /** The longest delay that setTimeout accepts. It turns a longer one into 1 ms. */
 const delayMaxMs = 2 ** 31 - 1
@@ -9,11 +8,11 @@ const delayLongMs = 5
 
 export class NodeTimers implements Timers {
   after(delayMs: number, run: () => void): Timer {
-    return withRealTime(() => new NodeTimer(delayMs, run))
+    return new NodeTimer(delayMs, run)
   }
 
   soon(run: () => void): void {
-    withRealTime(() => setImmediate(run))
+    realTime.setImmediate(run)
   }
 }
 
@@ -25,12 +24,12 @@ class NodeTimer implements Timer {
     delayMs: number,
     private readonly run: () => void,
   ) {
-    this.dueMs = performance.now() + delayMs
+    this.dueMs = realTime.monotonicMs() + delayMs
     this.handle = this.arm(delayMs < delayLongMs ? delayMs : Math.ceil(delayMs) + 1)
   }
 
   cancel(): void {
-    clearTimeout(this.handle)
+    realTime.clearTimeout(this.handle)
   }
 
   unref(): void {
@@ -38,13 +37,13 @@ class NodeTimer implements Timer {
   }
 
   private arm(delayMs: number): NodeJS.Timeout {
-    return setTimeout(() => this.fire(), Math.min(delayMs, delayMaxMs))
+    return realTime.setTimeout(() => this.fire(), Math.min(delayMs, delayMaxMs))
   }
 
   private fire(): void {
     // setTimeout counts whole milliseconds from the beginning of the turn, so it may fire early.
     // `after` must never be early.
-    const earlyMs = this.dueMs - performance.now()
+    const earlyMs = this.dueMs - realTime.monotonicMs()
     if (earlyMs <= 0) {
       this.run()
       return

@@ -21,6 +21,7 @@ import { dirname, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import type { Disk, DiskFile, DiskLock } from '../../ports/disk'
 import { type Logger, silentLogger } from '../../ports/logger'
+import { realTime } from '../../real-time'
 import { systemError } from '../../system-error'
 import { guarded, LockGuards } from '../file-lock/lock-guards'
 import { IS_WINDOWS } from '../platform'
@@ -250,7 +251,7 @@ class NodeDiskFile implements DiskFile {
       this.readsInPool
         ? readInPool(target.length, () => this.fill(target, position))
         : // The wait lets the thread receive its messages.
-          new Promise(setImmediate).then(() => this.fillSync(target, position)),
+          new Promise(realTime.setImmediate).then(() => this.fillSync(target, position)),
     )
   }
 

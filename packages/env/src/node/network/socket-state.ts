@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net'
 import { formatAddress } from '../../format'
 import type { Connection } from '../../ports/network'
+import { realTime } from '../../real-time'
 
 /** Reads the state of a TCP socket, for plain and encrypted connections. */
 
@@ -73,18 +74,18 @@ export class Linger {
   /** Call it when everything has been sent. */
   onSent(): void {
     if (this.isCancelled) return
-    clearTimeout(this.timer)
-    this.timer = setTimeout(() => this.connection.destroy(), lingerMs)
+    realTime.clearTimeout(this.timer)
+    this.timer = realTime.setTimeout(() => this.connection.destroy(), lingerMs)
   }
 
   cancel(): void {
     this.isCancelled = true
-    clearTimeout(this.timer)
+    realTime.clearTimeout(this.timer)
   }
 
   private watchProgress(): void {
     const { sentBytes } = this.connection
-    this.timer = setTimeout(() => {
+    this.timer = realTime.setTimeout(() => {
       if (this.connection.sentBytes === sentBytes) this.connection.destroy()
       else this.watchProgress()
     }, unreadMs)

@@ -2,6 +2,7 @@ import { Socket, type SocketConstructorOpts } from 'node:net'
 import { drainHighWaterBytes } from '../../format'
 import type { Connection, ConnectionHandlers } from '../../ports/network'
 import type { TlsContext } from '../../ports/tls'
+import { realTime } from '../../real-time'
 import { isPartOfRecord, protocolsIn } from '../tls/client-hello'
 import { TlsConnection } from '../tls/tls-connection'
 import type { NodeTlsContext } from '../tls/tls-context'
@@ -76,7 +77,7 @@ export class TcpConnection implements Connection {
     this.handlers = handlers
     const { socket } = this
     if (this.closed) {
-      process.nextTick(() => handlers.onClose(this.failure))
+      realTime.nextTick(() => handlers.onClose(this.failure))
       return
     }
     // Only 'connect' shows that the socket is open. 'drain' may come earlier, for early writes.

@@ -10,6 +10,7 @@ import type {
   Network,
 } from '../../ports/network'
 import type { DialTls, Tls } from '../../ports/tls'
+import { realTime } from '../../real-time'
 import { RepeatedLines } from '../../repeated-lines'
 import { NodeTimers } from '../node-timers'
 import { connectionsPossible } from '../process/open-files'
@@ -133,7 +134,7 @@ export class TcpListener implements Listener {
       // stay open. The port itself is free as soon as the call returns.
       for (const server of this.servers) server.close()
       this.lines.close()
-      setImmediate(resolve)
+      realTime.setImmediate(resolve)
     })
     return this.closed
   }

@@ -10,6 +10,7 @@ import {
   type PeerCertificate,
   type TlsContext,
 } from '../../ports/tls'
+import { realTime } from '../../real-time'
 import { nameOf } from './pem'
 import { type TrustStore, usesOf } from './trust-store'
 
@@ -85,14 +86,14 @@ class PresentedCertificate implements PeerCertificate {
 
   private get pathProblem(): string | undefined {
     const { path } = this
-    return path ? datesProblem(path.map(infoOf), Date.now()) : CERTIFICATE_PROBLEMS.unknownCa
+    return path ? datesProblem(path.map(infoOf), realTime.wallMs()) : CERTIFICATE_PROBLEMS.unknownCa
   }
 
   /** Explains OpenSSL's error code, which does not say which certificate of the chain failed. */
   private explain(code: string): string {
     if (code === 'CERT_HAS_EXPIRED' || code === 'CERT_NOT_YET_VALID') {
       const { expired, early } = CERTIFICATE_PROBLEMS
-      const dates = datesProblem((this.path ?? this.presented).map(infoOf), Date.now())
+      const dates = datesProblem((this.path ?? this.presented).map(infoOf), realTime.wallMs())
       return dates ?? (code === 'CERT_HAS_EXPIRED' ? expired : early)
     }
     if (/SELF_SIGNED|UNABLE_TO|SIGNATURE/.test(code)) return CERTIFICATE_PROBLEMS.unknownCa

@@ -3,6 +3,7 @@ import type { TLSSocket } from 'node:tls'
 import { drainHighWaterBytes, formatAddress } from '../../format'
 import type { Address, Channel, Connection, ConnectionHandlers } from '../../ports/network'
 import { type DialTls, noTlsError, refusalOf } from '../../ports/tls'
+import { realTime } from '../../real-time'
 import { isFlushed, Linger, localOf, sentBytesOf, withMessage } from '../network/socket-state'
 import { noteSocketRead } from '../v8/compile-when-busy'
 import { channelOf } from './peer-certificate'
@@ -169,7 +170,7 @@ export class TlsConnection implements Connection {
 
   private onHandshake(secure: TLSSocket, channel: Channel): void {
     // Node.js calls this from within OpenSSL, where a write would be postponed. So wait a tick.
-    process.nextTick(() => {
+    realTime.nextTick(() => {
       if (!secure.destroyed && !this.socket.destroyed) this.open(secure, channel)
     })
   }
@@ -216,7 +217,7 @@ export class TlsConnection implements Connection {
   private readonly onBatchSent = (error?: Error | null): void => {
     if (error || this.closed) return
     // Within this callback the stream would only queue the next batch, and not encrypt it yet.
-    process.nextTick(this.continueSending)
+    realTime.nextTick(this.continueSending)
   }
 
   private readonly continueSending = (): void => {

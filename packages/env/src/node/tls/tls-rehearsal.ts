@@ -2,6 +2,7 @@ import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import type { TLSSocket } from 'node:tls'
 import type { Rehearsal } from '../../ports/tls'
+import { realTime } from '../../real-time'
 import { channelOf } from './peer-certificate'
 import type { NodeTlsContext } from './tls-context'
 
@@ -39,7 +40,7 @@ function pipeTo(other: () => Duplex): Duplex {
     read() {},
     write(chunk: Buffer, _encoding, done) {
       // OpenSSL must not be entered again from within its own write.
-      setImmediate(() => {
+      realTime.setImmediate(() => {
         other().push(chunk)
         done()
       })

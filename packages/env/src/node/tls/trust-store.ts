@@ -1,5 +1,6 @@
 import type { X509Certificate } from 'node:crypto'
 import type { CertificateUse } from '../../ports/tls'
+import { realTime } from '../../real-time'
 import { childrenOf, element, objectId, sequence, Tag } from './der'
 import { nameOf, pemBlock, readCertificateBlocks } from './pem'
 
@@ -154,7 +155,7 @@ function issuerAmong(
 ): X509Certificate | undefined {
   const last = path.at(-1)!
   const endMs = ({ validFrom, validTo }: X509Certificate) =>
-    Date.parse(validFrom) > Date.now() ? 0 : Date.parse(validTo)
+    Date.parse(validFrom) > realTime.wallMs() ? 0 : Date.parse(validTo)
   return cas
     .filter((ca) => !path.includes(ca) && last.checkIssued(ca))
     .sort((a, b) => endMs(b) - endMs(a))
