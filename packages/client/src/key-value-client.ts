@@ -352,8 +352,8 @@ export abstract class KeyValueClient {
    * again, so it should do nothing that cannot be repeated.
    *
    * A transaction may use 1,024 keys, and write as many bytes as one value may have. `timeoutMs`
-   * applies to the whole call. After an error with `applied: 'unknown'`, read the keys to see
-   * whether it took effect.
+   * applies to the whole call, including `body`. After an error with `applied: 'unknown'`, read the
+   * keys to see whether it took effect.
    * @returns what `body` returns.
    * @throws what `body` throws, and then nothing is changed; CassioError CASSIO_OVERLOADED when
    *   other clients changed the keys first 64 times in a row.

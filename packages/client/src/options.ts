@@ -1,4 +1,12 @@
-import type { Clock, Disk, Network, Random, Timers, Tuning } from '@cassiopeia/env'
+import {
+  bindContext,
+  type Clock,
+  type Disk,
+  type Network,
+  type Random,
+  type Timers,
+  type Tuning,
+} from '@cassiopeia/env'
 import {
   ConsistencyLevel,
   formatAddress,
@@ -179,7 +187,7 @@ export const CLIENT_OPTIONS: OptionTable<CurrentOptions> = Object.freeze({
   attemptTimeoutMs: integer(250, 10, TIMEOUT_MS_MAX, 'Milliseconds for one attempt of a write.'),
   backoffMinMs: integer(50, 1, 60_000, 'First pause before reconnecting, in ms.'),
   backoffMaxMs: integer(2_000, 1, TIMEOUT_MS_MAX, 'Longest pause before reconnecting, in ms.'),
-  inFlightMax: integer(10_000, 1, 1_000_000, 'Calls in flight; more are refused.'),
+  inFlightMax: integer(10_000, 1, 1_000_000, 'Calls in flight, besides watches; more are refused.'),
   inFlightBytesMax: integer(4 * MIB, 64 * KIB, KIB * MIB, 'Bytes of values in flight; more wait.'),
   sendBufferBytesMax: integer(32 * MIB, 64 * KIB, KIB * MIB, 'Bytes waiting for one connection.'),
   secret: { type: 'text', optional: true, doc: 'Shared secret of nodes and clients.' },
@@ -242,7 +250,7 @@ export function parseOptions(options: ClientOptions): ClientSettings {
   const { tls } = options
   // The option table cannot check functions or a boolean `tls`, so those values bypass it.
   const names = [...functionsIn(options), ...(typeof tls === 'boolean' ? (['tls'] as const) : [])]
-  const others = Object.fromEntries(names.map((name) => [name, options[name]]))
+  const others = Object.fromEntries(names.map((name) => [name, bindContext(options[name])]))
   const rest = { ...options, ...Object.fromEntries(names.map((name) => [name, undefined])) }
   // Check each value under the name that the caller used, so that an error shows that name.
   const parsed = withCurrentNames(

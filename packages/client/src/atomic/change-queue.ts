@@ -266,7 +266,13 @@ class ChangeQueue {
       }
       for (let attempt = 0; !change.isOver; attempt += 1) {
         basis ??= await this.read([change], hold)
-        const decided = await change.awaitDecision(known ?? change.ask(basis.found))
+        const asked = known ?? change.ask(basis.found)
+        if (hold !== GIVEN_UP && asked instanceof Promise) {
+          // The queue is waiting for this change, so a slow function must continue outside it.
+          const isSlow = (await within(this.ports.timers, FUNCTION_WAIT_MS, asked)) === undefined
+          if (isSlow) return void this.runAlone(change, basis, asked)
+        }
+        const decided = await change.awaitDecision(asked)
         known = undefined
         if (change.isOver) return
         if ('error' in decided || decided.next === undefined) return settle(change, decided)

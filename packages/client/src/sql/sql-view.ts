@@ -1,3 +1,4 @@
+import { bindContext } from '@cassiopeia/env'
 import {
   errorFromWire,
   type PackedScanPage,
@@ -100,6 +101,7 @@ export class SqlView {
     this.tables = { ...options.tables }
     this.engine = sqlite.open(clientSqlStore(callers), session.ports, {
       ...options,
+      onProblem: bindContext(options.onProblem),
       keptTables: this.tables,
     })
     session.mirrors.add(this)

@@ -1,4 +1,6 @@
+import { type Clock, nextTurn, type Timers } from '@cassiopeia/env'
 import {
+  CassioError,
   cellKind,
   cellValue,
   decodeValue,
@@ -21,7 +23,8 @@ export interface TransactionWriteOptions {
 
 /**
  * The keys of the cluster as a transaction sees them. Its reads include its own changes, which
- * other clients see only once all of them are committed.
+ * other clients see only once all of them are committed. A `set` or `del` after the function has
+ * returned is an error, CASSIO_INVALID.
  */
 export interface Transaction {
   /**
@@ -80,6 +83,16 @@ class Draft implements Transaction {
   /** Reads in flight are promises, so that each key is read only once. */
   private readonly entries = new KeyMap<Entry | Promise<Entry>>()
 
+  /** How many calls of `get` have not returned yet. */
+  private pendingGets = 0
+  /**
+   * - 'running' until the function returns;
+   * - 'finishing' while reads that the function has not awaited are pending;
+   * - 'sealed' once the changes may be committed;
+   * - 'failed' if the caller gets an error, so that further changes need not cause another.
+   */
+  private phase: 'running' | 'finishing' | 'sealed' | 'failed' = 'running'
+
   constructor(private readonly find: FindKey) {}
 
   async get<T = unknown>(key: Key): Promise<T | undefined> {
@@ -94,7 +107,13 @@ class Draft implements Transaction {
       })
       this.entries.set(name, entry)
     }
-    const { value } = await entry
+    let value: unknown
+    this.pendingGets += 1
+    try {
+      value = (await entry).value
+    } finally {
+      this.pendingGets -= 1
+    }
     // The key may have been set while it was read.
     const now = this.entries.get(name)
     return (now instanceof Promise || now === undefined ? value : now.value) as T | undefined
@@ -115,6 +134,29 @@ class Draft implements Transaction {
   }
 
   /**
+   * Ends the changes when the function has returned. Code that awaits a pending read, as in
+   * `forEach(async …)`, runs first. If it changes a key, none of the changes may be committed.
+   * @returns a promise only if reads are pending. It rejects after such a change.
+   */
+  seal(timers: Timers): Promise<void> | undefined {
+    this.phase = this.pendingGets > 0 ? 'finishing' : 'sealed'
+    return this.phase === 'sealed' ? undefined : this.finishReads(timers)
+  }
+
+  discard(): void {
+    this.phase = 'failed'
+  }
+
+  private async finishReads(timers: Timers): Promise<void> {
+    while (this.pendingGets > 0) {
+      await Promise.all(this.entries.values())
+      await nextTurn(timers)
+    }
+    if (this.phase === 'failed') throw lateChangeError('nothing was changed')
+    this.phase = 'sealed'
+  }
+
+  /**
    * Waits for all reads.
    * @throws the error of a read that failed.
    */
@@ -125,6 +167,11 @@ class Draft implements Transaction {
   }
 
   private change(key: Buffer, next: GivenValue | null, value: unknown): void {
+    if (this.phase === 'sealed') throw lateChangeError('this change is not part of it')
+    if (this.phase !== 'running') {
+      this.discard()
+      return
+    }
     const name = key.toString('latin1')
     const entry = this.entries.get(name)
     if (entry instanceof Promise) {
@@ -137,6 +184,12 @@ class Draft implements Transaction {
     }
     this.entries.set(name, { key, found: entry?.found, value, next })
   }
+}
+
+function lateChangeError(outcome: string): CassioError {
+  const message = `a key was changed after the transaction's function had returned; ${outcome}`
+  const advice = 'Await all work inside the function: use for…of or Promise.all, not forEach.'
+  return new CassioError('CASSIO_INVALID', message, { advice })
 }
 
 /** The result of running a transaction's function once. */
@@ -155,8 +208,9 @@ export interface Run<Result> {
 export async function runOnce<Result>(
   body: TransactionBody<Result>,
   find: FindKey,
-  nowMs: () => number,
+  { clock, timers }: { readonly clock: Pick<Clock, 'monotonicMs'>; readonly timers: Timers },
 ): Promise<Run<Result>> {
+  const nowMs = () => clock.monotonicMs()
   let reads = 0
   let ownMs = 0
   let sinceMs = nowMs()
@@ -173,7 +227,10 @@ export async function runOnce<Result>(
   let ended: Run<Result>['ended']
   try {
     ended = { result: await body(draft) }
+    const sealing = draft.seal(timers)
+    if (sealing !== undefined) await sealing
   } catch (error) {
+    draft.discard()
     ended = { error }
   }
   if (reads === 0) ownMs += nowMs() - sinceMs

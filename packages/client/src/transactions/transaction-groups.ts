@@ -127,7 +127,7 @@ export class TransactionGroups {
     const endMs = this.nowMs + timeoutMs
     const job = new TransactionJob<Result>(body, endMs, timeoutMs, signal, this.ports)
     job.trace = this.ports.tracing?.take()
-    void this.runOutsideGroup(job as TransactionJob)
+    if (!job.isOver) void this.runOutsideGroup(job as TransactionJob)
     return job.done
   }
 
@@ -135,11 +135,9 @@ export class TransactionGroups {
     return this.ports.clock.monotonicMs()
   }
 
-  private readonly now = (): number => this.nowMs
-
   private async runOutsideGroup(job: TransactionJob): Promise<void> {
     try {
-      const run = await runOnce(job.body, (key, name) => this.read(job, key, name), this.now)
+      const run = await runOnce(job.body, (key, name) => this.read(job, key, name), this.ports)
       this.offer(job, run)
     } catch (error) {
       job.reject(error)
@@ -163,8 +161,6 @@ export class TransactionGroups {
       job.settle(run)
       return
     }
-    job.wait()
-    if (job.isOver) return
     const isLong = takesLong(job)
     const group = hasOwnReads ? this.order.begin(job, isLong) : undefined
     if (group !== undefined) {
@@ -258,7 +254,7 @@ export class TransactionGroups {
       if (isLeftBehind) return this.read(job, key, name)
       return draft.find(name) ?? job.untilOver(read(key, name))
     }
-    const running = runOnce(job.body, find, this.now)
+    const running = runOnce(job.body, find, this.ports)
     try {
       const run = await within(
         this.ports.timers,
@@ -338,7 +334,7 @@ export class TransactionGroups {
       return { stamp: undefined, stored: values.get(name) ?? undefined }
     }
     try {
-      const run = await runOnce(job.body, find, this.now)
+      const run = await runOnce(job.body, find, this.ports)
       const isFinal = [...run.keys].every(
         ([name, { next }]) => values.has(name) && next === undefined,
       )

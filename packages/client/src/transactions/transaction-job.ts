@@ -32,8 +32,7 @@ export class TransactionJob<Result = unknown> implements Schedulable {
   /** Whether the transaction is being committed, in which case a timeout's outcome is unknown. */
   mayBeApplied = false
   trace: CallTrace | undefined
-  private isWaiting = false
-  /** The error with which the job must end, after a timeout or an abort. */
+  /** The error with which the job has ended, after a timeout or an abort. */
   private reason: CassioError | undefined
   private readonly reads = new Set<(reason: CassioError) => void>()
   private resolve!: (result: Result) => void
@@ -54,22 +53,12 @@ export class TransactionJob<Result = unknown> implements Schedulable {
     })
     const timer = timers.after(leftMs + GRACE_MS, () => this.stop(this.late()))
     const abort = () => this.stop(abortedError(this.mayBeApplied ? 'unknown' : 'none', signal!))
-    if (signal?.aborted) this.stop(abortedError('none', signal))
-    else if (signal !== undefined) aborts.add(signal, abort)
     this.stopWatching = () => {
       timer.cancel()
       if (signal !== undefined) aborts.remove(signal, abort)
     }
-  }
-
-  /**
-   * Marks the transaction as waiting. After this call, the deadline rejects the transaction. Before
-   * this call, the deadline only makes reads fail, so a function that has done all its reads may
-   * run past the deadline.
-   */
-  wait(): void {
-    this.isWaiting = true
-    if (this.reason !== undefined) this.reject(this.reason)
+    if (signal?.aborted) abort()
+    else if (signal !== undefined) aborts.add(signal, abort)
   }
 
   /** Waits for a read. @throws CassioError if the read fails, or on a timeout or an abort. */
@@ -117,7 +106,7 @@ export class TransactionJob<Result = unknown> implements Schedulable {
   private stop(reason: CassioError): void {
     this.reason = reason
     for (const end of this.reads) end(reason)
-    if (this.isWaiting) this.reject(reason)
+    this.reject(reason)
   }
 
   private end(): boolean {
