@@ -219,6 +219,11 @@ export class NodeConnection implements NodeHealth, NodeClock {
     return this.remoteClock.at(localMs)
   }
 
+  /** The requests in flight, except long polls, which cause a node no work while they wait. */
+  get load(): number {
+    return this.inFlight - this.longPolls
+  }
+
   canBuffer(bytes: number): boolean {
     const waiting = this.queuedBytes + this.connection.bufferedBytes
     return waiting === 0 || waiting + bytes <= this.settings.sendBufferBytesMax
@@ -227,7 +232,7 @@ export class NodeConnection implements NodeHealth, NodeClock {
   enqueue(attempt: OutgoingRequest): void {
     this.inFlight += 1
     if (attempt.operation.isLongPoll) this.longPolls += 1
-    this.inFlightBytes += attempt.operation.bytes
+    else this.inFlightBytes += attempt.operation.bytes
     this.queuedBytes += attempt.operation.bytes
     this.queue.push(attempt)
     this.announceOutput()
@@ -310,7 +315,7 @@ export class NodeConnection implements NodeHealth, NodeClock {
   /** Records an answer's latency. Unanswered requests do not count: the node may have stopped. */
   observeLatency(attempt: OutgoingRequest, nowMs: number): void {
     const measuredMs = nowMs - attempt.sentMs
-    this.capacity.onAnswered(measuredMs)
+    if (!attempt.operation.isLongPoll) this.capacity.onAnswered(measuredMs)
     if (attempt.operation.body.type === MessageType.GET) {
       this.readLatencyMs = usualLatency(this.readLatencyMs, measuredMs)
     } else if (attempt.operation.isWrite) {
@@ -355,7 +360,7 @@ export class NodeConnection implements NodeHealth, NodeClock {
       this.recoveredMs = this.receivedMs
     }
     if (attempt.operation.isLongPoll) this.longPolls -= 1
-    this.inFlightBytes -= attempt.operation.bytes
+    else this.inFlightBytes -= attempt.operation.bytes
     invariant(
       this.longPolls <= this.inFlight && this.overdue <= this.inFlight,
       'long polls and overdue writes are in flight',

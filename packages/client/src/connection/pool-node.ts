@@ -54,7 +54,7 @@ export class PoolNode implements Routable {
   }
 
   get inFlight(): number {
-    return this.connection?.inFlight ?? 0
+    return this.connection?.load ?? 0
   }
 
   isResponsive(nowMs: number): boolean {

@@ -48,11 +48,14 @@ const KEEP_MS = 5_000
  * change several. When its node is lost, the watch continues through another one.
  */
 export class TableWatch<Row = CqlRow> extends WatchIterator<TableEvent<Row>> {
+  private cursor: string | undefined
+
   /** @internal */
   constructor(caller: Caller, table: string, options: TableWatchOptions) {
     if (typeof table !== 'string') throw new TypeError('the name of a table must be text')
     checkNames(options, OPTION_NAMES)
     super(caller, { table, keyspaceName: caller.keyspaceName ?? DEFAULT_KEYSPACE }, options)
+    this.cursor = options.from
     const { signal } = this.aborter
     if (signal.aborted) return
     // Cursors lag behind events. If the node forgot a slow reader, that would never get further.

@@ -3,7 +3,7 @@ import { type CassioError, invariant, MessageType } from '@cassiopeia/protocol'
 import { statementBytesOf } from '../connection/request'
 import { overloadedError } from '../failures'
 import { ByteWindow } from './byte-window'
-import type { Operation } from './operation'
+import { isExempt, type Operation } from './operation'
 
 /** The most atomic operations in flight per replica. A node refuses over 256 on one connection. */
 const ATOMIC_MAX = 200
@@ -31,11 +31,7 @@ export interface AdmissionSettings {
  */
 export class Admission {
   inFlight = 0
-  /**
-   * Calls in flight that fetch the cluster map. They do not count towards `inFlightMax`, because
-   * the other calls may be waiting for the map.
-   */
-  private mapCalls = 0
+  private exemptCalls = 0
   private readonly window: ByteWindow<Operation>
   /** A separate limit, so that reads continue while atomic operations wait for a majority. */
   private readonly atomicWindow: ByteWindow<Operation>
@@ -59,10 +55,19 @@ export class Admission {
     this.atomicWindow = new ByteWindow(atomicMax * ATOMIC_WEIGHT, onAdmitted)
   }
 
+  /**
+   * The calls in flight that count towards `inFlightMax`. Calls that fetch the cluster map are
+   * exempt, because the others may be waiting for the map. So are the calls of watches, which nodes
+   * bound.
+   */
+  get load(): number {
+    return this.inFlight - this.exemptCalls
+  }
+
   /** The error for a further call; undefined if one more call is accepted. */
   get refusal(): CassioError | undefined {
     const { inFlightMax } = this.settings
-    if (this.inFlight - this.mapCalls < inFlightMax) return undefined
+    if (this.load < inFlightMax) return undefined
     return overloadedError(`${inFlightMax} calls are in flight (inFlightMax)`)
   }
 
@@ -79,7 +84,7 @@ export class Admission {
   /** Counts a call as in flight, until `leave`. The carrier of merged writes is not a call. */
   count(operation: Operation): void {
     this.inFlight += 1
-    if (operation.isMapCall) this.mapCalls += 1
+    if (isExempt(operation.body)) this.exemptCalls += 1
     this.operations?.add(operation)
   }
 
@@ -103,8 +108,8 @@ export class Admission {
 
   leave(operation: Operation): void {
     if (operation.members === undefined) this.inFlight -= 1
-    if (operation.isMapCall) this.mapCalls -= 1
-    invariant(this.mapCalls >= 0 && this.inFlight >= this.mapCalls, 'a call leaves once')
+    if (isExempt(operation.body)) this.exemptCalls -= 1
+    invariant(this.exemptCalls >= 0 && this.inFlight >= this.exemptCalls, 'a call leaves once')
     this.operations?.delete(operation)
     if (statementBytesOf(operation.body) > 0) this.statementWindow.leave(operation)
     else (operation.isSerial ? this.atomicWindow : this.window).leave(operation)

@@ -34,7 +34,14 @@ import { AbortListeners } from './abort-listeners'
 import { Admission } from './admission'
 import { Alarm } from './alarm'
 import { type AnswerShape, isContended, readAnswer, readFault } from './answers'
-import { Attempt, asksForMap, type Binding, Operation, type WaitingFor } from './operation'
+import {
+  Attempt,
+  asksForMap,
+  type Binding,
+  isExempt,
+  Operation,
+  type WaitingFor,
+} from './operation'
 import { barrierRequest, nameOperation, namePredecessor } from './operation-name'
 import { receiptOf, unchain } from './order/chained-writes'
 import type { DeferredWrites } from './order/deferred-writes'
@@ -214,10 +221,9 @@ export class Dispatcher implements PoolOwner, OrderOwner {
   submit<T>(submission: Submission, traces?: readonly CallTrace[]): Promise<T> {
     const { body, hash, level, shape, signal, timeoutMs, target } = submission
     if (signal?.aborted) return Promise.reject(abortedError('none', signal))
-    const isMapCall = asksForMap(body)
-    const refusal = isMapCall ? undefined : this.admission.refusal
+    const refusal = isExempt(body) ? undefined : this.admission.refusal
     if (refusal !== undefined) return Promise.reject(refusal)
-    if (!isMapCall) this.isUsed = true
+    if (!asksForMap(body)) this.isUsed = true
     const nowMs = this.flusher.nowMs()
     const promise = new Promise<unknown>(this.capture)
     const { resolve, reject } = this
@@ -226,7 +232,7 @@ export class Dispatcher implements PoolOwner, OrderOwner {
     operation.traces = traces
     operation.binding = submission.binding
     operation.limit = submission.limit
-    operation.isInBurst = this.bursts.includes(this.admission.inFlight)
+    operation.isInBurst = this.bursts.includes(this.admission.load)
     if (signal !== undefined) this.aborts.add(signal, operation)
     operation.hold = submission.hold
     this.admission.count(operation)
@@ -693,7 +699,7 @@ export class Dispatcher implements PoolOwner, OrderOwner {
       operation.binding?.doubt()
     }
     if (action === 'pauseIfBudget' && operation.isKeyRequest && error.causes.length === 0) {
-      attempt.connection.capacity.onRefused(attempt.connection.inFlight, nowMs)
+      attempt.connection.capacity.onRefused(attempt.connection.load, nowMs)
     }
     const hasNewerMap = attempt.epoch !== this.epoch
     if (action === 'refreshMap' && !hasNewerMap) this.onMapWanted()

@@ -6,9 +6,11 @@ import {
   invariant,
   isKeyspaceKey,
   type Keyspace,
+  LONG_POLLS,
   MessageType,
   type NodeCause,
   type SerialParams,
+  WATCH_METHODS,
 } from '@cassiopeia/protocol'
 import type { ClusterView } from '../connection/cluster-view'
 import type { DeadlineLimit } from '../connection/fixed-deadline'
@@ -95,10 +97,13 @@ const WRITING_METHODS: ReadonlySet<ControlMethod> = new Set([
  * not be in flight together, because they would compete.
  */
 const ATOMIC_METHODS: ReadonlySet<ControlMethod> = new Set(['serial', 'lease-take', 'lease-write'])
-/** Calls that a node answers only when it has something to report. */
-const LONG_POLLS: ReadonlySet<ControlMethod> = new Set(['watch', 'cql-watch', 'sql-changes'])
 /** The assumed size of a control call. Control calls are few and small. */
 const CALL_BYTES = 1024
+
+/** Whether a request is exempt from `inFlightMax`: see `Admission.load`. */
+export function isExempt(body: Body): boolean {
+  return body.type === CALL && (body.method === 'map' || WATCH_METHODS.has(body.method))
+}
 
 export function asksForMap(body: Body): boolean {
   return body.type === CALL && body.method === 'map'

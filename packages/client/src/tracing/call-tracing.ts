@@ -20,6 +20,7 @@ const TRACED_METHODS = [
 const UNTRACED_REQUESTS: ReadonlySet<string> = new Set([
   'watch',
   'watch-hurry',
+  'watch-end',
   'cql-watch',
   'sql-changes',
   'lease-beat',

@@ -8,6 +8,12 @@ import { type AnyAnswer, WatchRequests, type WatchSettings } from './watch-reque
 const WAIT_MS = 5_000
 const TIMEOUT_MS_DEFAULT = 30_000
 
+/** @throws TypeError unless the option `from` is text or absent. */
+export function fromOf({ from }: { readonly from?: string | undefined }): string | undefined {
+  if (from !== undefined && typeof from !== 'string') throw new TypeError('from must be text')
+  return from
+}
+
 /** What the watches of keys and of tables share: it polls for events, and hands them out. */
 export abstract class WatchIterator<Event> implements AsyncIterableIterator<Event> {
   /**
@@ -21,8 +27,6 @@ export abstract class WatchIterator<Event> implements AsyncIterableIterator<Even
   protected readonly aborter = new AbortController()
   /** @internal */
   protected events: Event[] = []
-  /** @internal */
-  protected cursor: string | undefined
   /** All writes acknowledged before this monotonic time have been received. */
   private currentMs = Number.NEGATIVE_INFINITY
   /** `currentMs` before the last answer. `staleMs` uses it while that answer has unread events. */
@@ -40,13 +44,12 @@ export abstract class WatchIterator<Event> implements AsyncIterableIterator<Even
       readonly consistency?: WatchConsistency | undefined
       readonly onProblem?: WatchSettings['onLoginEnded']
     },
+    from: string | undefined = fromOf(options),
   ) {
-    const { from, onProblem, consistency = 'QUORUM' } = options
-    if (from !== undefined && typeof from !== 'string') throw new TypeError('from must be text')
+    const { onProblem, consistency = 'QUORUM' } = options
     checkCallback('onProblem', onProblem)
     const level = parseWatchConsistency(`${consistency}`)
     const timeoutMs = timeoutOf(options, TIMEOUT_MS_DEFAULT)
-    this.cursor = from
     const { aborts, ending } = caller.session
     for (const signal of [signalOf(options), ending]) {
       if (signal === undefined || this.aborter.signal.aborted) continue
@@ -99,15 +102,17 @@ export abstract class WatchIterator<Event> implements AsyncIterableIterator<Even
       if (event !== undefined) return { done: false, value: event }
       if (this.isOver) return { done: true, value: undefined }
       this.polling ??= this.poll()
+      const { polling } = this
       try {
-        await this.polling
+        await polling
       } catch (error) {
         if (this.isOver) continue
         this.isOver = true
         this.aborter.abort()
         throw error
       } finally {
-        this.polling = undefined
+        // Another pending `next` may have begun the next poll already.
+        if (this.polling === polling) this.polling = undefined
       }
     }
   }

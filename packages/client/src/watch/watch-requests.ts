@@ -8,6 +8,7 @@ import {
   packedCellsFault,
   type WatchAnswer,
   type WatchConsistency,
+  type WatchEndParams,
   type WatchedTable,
   type WatchFilter,
   type WatchParams,
@@ -72,6 +73,7 @@ export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
     private readonly signal: AbortSignal,
   ) {
     this.cursor = terms.from
+    signal.addEventListener('abort', () => this.leaveNode(), { once: true })
   }
 
   /**
@@ -88,19 +90,24 @@ export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
 
   /** Asks the node to confirm right away that it has reported all writes so far. Never fails. */
   hurry(): void {
-    const { node: target, id, caller, signal } = this
-    if (target === undefined || signal.aborted || caller.session.isClosed) return
-    const params: HurryParams = { id, mark: caller.session.ports.clock.monotonicMs() }
+    if (this.signal.aborted) return
     // If this fails, as on an older node, the confirmation takes a few seconds.
-    caller
-      .call(
-        'watch-hurry',
-        params,
-        ANY_NODE,
-        { timeoutMs: GRACE_MS, signal },
-        { target, isOnce: true },
-      )
-      .catch(() => {})
+    const mark = this.caller.session.ports.clock.monotonicMs()
+    this.tell('watch-hurry', { id: this.id, mark })
+  }
+
+  /** Frees the watch on its node. If that fails, the node frees it later, for lack of polls. */
+  private leaveNode(): void {
+    this.tell('watch-end', { id: this.id })
+    this.node = undefined
+  }
+
+  /** Sends a call to the watch's node, and ignores the outcome. */
+  private tell(method: 'watch-hurry' | 'watch-end', params: HurryParams | WatchEndParams): void {
+    const { node: target, caller } = this
+    if (!target?.isReady || caller.session.isClosed) return
+    const options = { timeoutMs: GRACE_MS, signal: caller.session.ending }
+    caller.root.call(method, params, ANY_NODE, options, { target, isOnce: true }).catch(() => {})
   }
 
   /** Tries one node after another until one answers. */
@@ -114,7 +121,7 @@ export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
     for (let isReported = false; ; ) {
       let failure: unknown
       try {
-        if (this.hasLeftDatacenter || this.isOnSlowNode) this.node = undefined
+        if (this.hasLeftDatacenter || this.isOnSlowNode) this.leaveNode()
         this.node ??= this.chooseNode()
         if (this.node !== undefined) {
           const answer = await this.poll(this.node)
@@ -137,7 +144,7 @@ export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
         (isOfTable ? isRejected : isMistake)(code) && code !== 'CASSIO_UNAUTHORIZED'
       // While any node is older, no node can watch a table.
       const isFinal = (!isOlder || isOfTable) && (isHopeless || code === 'CASSIO_ABORTED')
-      this.node = undefined
+      this.leaveNode()
       const { loginError } = session
       if (loginError !== undefined) {
         if (!awaitsLogin || !session.expectsLogin) throw loginError
@@ -206,7 +213,7 @@ export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
   private avoid(node: PoolNode): void {
     this.unsupported.add(node)
     const { ready } = this.caller.session.dispatcher().pool
-    if (ready.some((each) => !this.unsupported.has(each))) this.node = undefined
+    if (ready.some((each) => !this.unsupported.has(each))) this.leaveNode()
   }
 
   /** Picks a random node that is not slow, preferably in the client's datacenter, and makes a new watch id. */

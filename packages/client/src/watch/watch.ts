@@ -18,7 +18,8 @@ import { checkNames, keyEncodingOf, OptionNames, wantsStored } from '../call-opt
 import type { Caller } from '../dispatch/caller'
 import { encodeBound, encodeKey, type Key } from '../keys/keys'
 import { readScanEntry } from '../keys/scan'
-import { WatchIterator } from './watch-iterator'
+import { compareChanges, EventCursors, type StampedKey } from './event-cursors'
+import { fromOf, WatchIterator } from './watch-iterator'
 
 /** Options of `client.watch`. Give `key` or `prefix`, or neither for all keys. */
 export interface WatchOptions {
@@ -27,8 +28,8 @@ export interface WatchOptions {
   /** Watch the keys that begin with these bytes. */
   readonly prefix?: Key | undefined
   /**
-   * Continue after the event that had this `cursor`, even if another client got it. Default: start
-   * now.
+   * Continue after the event that had this `cursor`, even if another client got it. That event does
+   * not come again, but on a busy watch earlier events of other keys may. Default: start now.
    */
   readonly from?: string | undefined
   /**
@@ -120,6 +121,7 @@ export class Watch<T = unknown, K = string> extends WatchIterator<ReceivedWatchE
   private readonly encoding: 'utf8' | 'buffer'
   private readonly isStored: boolean
   private readonly seen = new BoundedMap<StampText>({ entriesMax: KEYS_MAX })
+  private readonly cursors: EventCursors
   private rename = (key: unknown): unknown => key
 
   /**
@@ -135,7 +137,9 @@ export class Watch<T = unknown, K = string> extends WatchIterator<ReceivedWatchE
     const filter =
       key === undefined ? { prefix: encodeBound(prefix ?? '') } : { key: encodeKey(key) }
     const [encoding, isStored] = [keyEncodingOf(options), wantsStored(options)]
-    super(caller, filter, options)
+    const cursors = new EventCursors(fromOf(options))
+    super(caller, filter, options, cursors.ofNode)
+    this.cursors = cursors
     this.encoding = encoding
     this.isStored = isStored
   }
@@ -152,18 +156,21 @@ export class Watch<T = unknown, K = string> extends WatchIterator<ReceivedWatchE
 
   /** @internal */
   protected take({ place: cursor, gap, cells, marks }: WatchAnswer): void {
-    // Only the last event of an answer gets the new cursor. A watch that continues from an earlier
-    // event gets the whole answer again, and misses nothing.
-    const before = this.cursor ?? cursor
-    this.cursor = cursor
     if (gap !== undefined) {
-      this.events.push({ type: 'gap', reason: gap, cursor: before, place: before })
+      const place = cells.length > 0 ? (this.cursors.ofNode ?? cursor) : cursor
+      this.events.push({ type: 'gap', reason: gap, cursor: place, place })
     }
-    for (let at = 0, i = 0; at < cells.length; at += cellSize(cells, at), i += 1) {
-      if (!this.isNewer(cells, at)) continue
-      const isLast = at + cellSize(cells, at) === cells.length
-      const hasValue = (marks[i]! & ChangeMark.valueless) === 0
-      this.events.push(this.eventOf(cells, at, hasValue, isLast ? cursor : before))
+    const changes: (StampedKey & { readonly at: number; readonly hasValue: boolean })[] = []
+    for (let at = 0; at < cells.length; at += cellSize(cells, at)) {
+      const hasValue = (marks[changes.length]! & ChangeMark.valueless) === 0
+      const stamp = stampText(cells, at + CELL_STAMP_AT)
+      changes.push({ key: cellKey(cells, at), stamp, at, hasValue })
+    }
+    changes.sort(compareChanges)
+    const cursors = this.cursors.take(changes, cursor, (change) => this.isNewer(change))
+    for (const [i, { at, hasValue }] of changes.entries()) {
+      const own = cursors[i]
+      if (own !== undefined) this.events.push(this.eventOf(cells, at, hasValue, own))
     }
   }
 
@@ -193,9 +200,8 @@ export class Watch<T = unknown, K = string> extends WatchIterator<ReceivedWatchE
   }
 
   /** Whether this change is newer than the last one reported for its key. */
-  private isNewer(cells: Buffer, at: number): boolean {
-    const name = cellKey(cells, at).toString('latin1')
-    const stamp = stampText(cells, at + CELL_STAMP_AT)
+  private isNewer({ key, stamp }: StampedKey): boolean {
+    const name = key.toString('latin1')
     if (stamp <= (this.seen.get(name) ?? '')) return false
     this.seen.setNewest(name, stamp)
     return true

@@ -103,6 +103,28 @@ export interface HurryParams {
   readonly mark: number
 }
 
+/**
+ * The call 'watch-end', from a client: frees a watch of keys or of a table, and ends its poll.
+ * Nodes up to 0.6.0 refuse the call, and forget a watch only after some time without a poll.
+ */
+export interface WatchEndParams {
+  /** Absent: all watches of this connection. */
+  readonly id?: string
+}
+
+/** Calls that a node answers only when it has something to report. */
+export const LONG_POLLS: ReadonlySet<string> = new Set(['watch', 'cql-watch', 'sql-changes'])
+
+/**
+ * Long polls, and the calls of which each watch may have one beside its poll. Their number grows
+ * with the number of watches, so they do not count against the limits of other calls.
+ */
+export const WATCH_METHODS: ReadonlySet<string> = new Set([
+  ...LONG_POLLS,
+  'watch-hurry',
+  'watch-end',
+])
+
 /** Monotonic clocks of two machines differ in their rates by less than this. */
 const RATE_DIFFERENCE_MAX = 0.002
 

@@ -22,6 +22,7 @@ import type { StatementContext } from './statement-context'
 
 interface WatchSession {
   readonly watcher: RowWatcher<Buffer>
+  readonly login: Login
   /** The number of the last answer. NaN while a call is in progress. */
   number: number
   askedMs: number
@@ -84,7 +85,7 @@ export class SdkCalls implements TablePart {
       ? new RowWatcher(context, filter, level ?? 'QUORUM', PACKED)
       : known.watcher
     if (isNew) known?.watcher.close()
-    const session = { watcher, number: Number.NaN, askedMs }
+    const session = { watcher, login, number: Number.NaN, askedMs }
     sessions.set(id, session)
     try {
       if (isNew) await watcher.open(login, place)
@@ -104,6 +105,16 @@ export class SdkCalls implements TablePart {
   keep(params: unknown): void {
     const session = this.sessions.get(Object(params).id)
     if (session !== undefined) session.askedMs = this.context.node.nowMs()
+  }
+
+  /** Serves call 'watch-end'. */
+  endWatches(login: Login, id: string | undefined): void {
+    for (const each of id === undefined ? this.sessions.keys() : [id]) {
+      const session = this.sessions.get(each)
+      if (session?.login !== login) continue
+      this.sessions.delete(each)
+      session.watcher.close()
+    }
   }
 
   tick(nowMs: number): void {

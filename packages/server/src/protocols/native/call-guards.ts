@@ -13,7 +13,13 @@ export const GATED_METHODS: ReadonlySet<string> = new Set([
 ])
 /** Calls about the node itself. It answers them before the cluster has formed. */
 const NODE_METHODS = new Set(['status', 'traffic', 'hot-keys', 'log-level', 'profile'])
-const RATE_EXEMPT_METHODS = new Set(['map', 'lease-beat', 'lease-release', 'sql-unsubscribe'])
+const RATE_EXEMPT_METHODS = new Set([
+  'map',
+  'lease-beat',
+  'lease-release',
+  'sql-unsubscribe',
+  'watch-end',
+])
 
 /**
  * Whether a call is served even above its user's rate limit. Without these calls a client would

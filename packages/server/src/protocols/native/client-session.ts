@@ -51,6 +51,7 @@ import {
   storedKindFault,
   tagByContent,
   ValueKind,
+  WATCH_METHODS,
   WRITTEN_CONTENDED,
   WRITTEN_SUPERSEDED,
   Written,
@@ -81,6 +82,17 @@ import { refuseUnbegun, WaitingRequests } from './waiting-requests'
 const REQUEST_MS_MAX = 600_000
 /** The most calls (not GET or PUT) in flight per connection. Each may hold a page of a scan. */
 const CALLS_MAX = 256
+/**
+ * The most calls of `WATCH_METHODS` in flight per connection. They do not count towards
+ * `CALLS_MAX`. This is enough for the 4,096 different watches of a node, each with a poll and two
+ * other calls.
+ */
+const WATCH_CALLS_MAX = 16_384
+/**
+ * Such a call is charged to the memory budget of calls only above this size. A watch holds one poll
+ * at a time, and `WatchBudget` bounds the watches.
+ */
+const WATCH_CALL_BYTES = 4 * 1024
 /** A call up to this size is not charged to the memory budget: `CALLS_MAX` bounds such calls. */
 const SMALL_CALL_BYTES = 256
 /** Calls above this size may take milliseconds to decode, so they are spread over turns. */
@@ -120,6 +132,8 @@ export class ClientSession implements LinkOwner, Requester {
   private bytesInFlight = 0
   private readonly requests = new Map<number, number>()
   private calls = 0
+  private watchCalls = 0
+  private hasWatched = false
   /** Charges the decoded parameters of the calls in flight to the memory budget. */
   private readonly account: ClientAccount
   private postponed: Postponed[] = []
@@ -200,6 +214,9 @@ export class ClientSession implements LinkOwner, Requester {
 
   onLinkClosed(): void {
     this.postponed = []
+    // If this fails, as after the login has ended, the watches end for lack of polls.
+    if (this.hasWatched)
+      this.node.call('watch-end', {}, Number.POSITIVE_INFINITY, this.login).catch(() => {})
     this.unfollow()
     this.slot.close()
     this.onClosed(this)
@@ -549,8 +566,9 @@ export class ClientSession implements LinkOwner, Requester {
     }
     const id = readUint32(body, Call.id)
     if (!this.mayBegin(id, body, Call.deadline)) return
-    if (this.calls >= CALLS_MAX) {
-      this.refuse(id, 'CASSIO_OVERLOADED', `${CALLS_MAX} calls are in flight on this connection`)
+    // Other calls are decoded in this turn, and are refused then unless they belong to a watch.
+    if (this.calls >= CALLS_MAX && body.length > SLOW_CALL_BYTES) {
+      this.refuseWith(id, tooManyError(CALLS_MAX, 'calls'))
     } else {
       this.open(id, body.length, 0)
       this.calls += 1
@@ -565,6 +583,7 @@ export class ClientSession implements LinkOwner, Requester {
   private async serveCall(id: number, body: Buffer, isAdmitted = false): Promise<void> {
     const { link } = this
     let takenBytes = 0
+    let isOfWatch = false
     try {
       if (body.length > SLOW_CALL_BYTES) {
         const slices = this.node.transport.callSlices
@@ -574,8 +593,17 @@ export class ClientSession implements LinkOwner, Requester {
         if (link.closed) throw new CassioError('CASSIO_CLOSED', 'the connection has closed')
       }
       const { method, params, epoch } = decodeCall(body)
+      isOfWatch = WATCH_METHODS.has(method)
+      if (isOfWatch) {
+        this.hasWatched = true
+        this.calls -= 1
+        this.watchCalls += 1
+        if (this.watchCalls > WATCH_CALLS_MAX) throw tooManyError(WATCH_CALLS_MAX, 'long polls')
+      } else if (this.calls > CALLS_MAX) throw tooManyError(CALLS_MAX, 'calls')
       link.traces?.onCall(id, method, params)
-      if (body.length > SMALL_CALL_BYTES) takenBytes = this.takeFor(params, body)
+      if (body.length > SMALL_CALL_BYTES) {
+        takenBytes = this.takeFor(params, body, isOfWatch ? WATCH_CALL_BYTES : 0)
+      }
       const deadlineMs = this.deadlineOf(body, Call.deadline)
       if (method === 'touch' && this.node.settings.readOnly) await this.untilPeersDiscovered()
       const admission = isAdmitted ? undefined : this.admitCall(method, params, deadlineMs)
@@ -604,8 +632,9 @@ export class ClientSession implements LinkOwner, Requester {
       this.refuse(id, isRefused ? error.code : 'CASSIO_INVALID', (error as Error).message)
     }
     this.account.give(takenBytes)
-    invariant(this.calls > 0, 'a call ends once')
-    this.calls -= 1
+    if (isOfWatch) this.watchCalls -= 1
+    else this.calls -= 1
+    invariant(this.calls >= 0 && this.watchCalls >= 0, 'a call ends once')
     this.settle(id)
   }
 
@@ -614,8 +643,9 @@ export class ClientSession implements LinkOwner, Requester {
    * @returns the number of bytes charged.
    * @throws CassioError CASSIO_OVERLOADED
    */
-  private takeFor(params: unknown, body: Buffer): number {
-    const bytes = body.length + decodedBytes(params, this.node.budgets.calls.bytesMax)
+  private takeFor(params: unknown, body: Buffer, freeBytes: number): number {
+    const size = body.length + decodedBytes(params, this.node.budgets.calls.bytesMax)
+    const bytes = Math.max(0, size - freeBytes)
     this.account.take(bytes, 'send fewer large calls at a time', 'CASSIO_OVERLOADED')
     return bytes
   }
@@ -697,6 +727,10 @@ export class ClientSession implements LinkOwner, Requester {
   private abandon(reason: string): void {
     this.link.reject(new CassioError('CASSIO_PROTOCOL', reason))
   }
+}
+
+function tooManyError(count: number, what: string): CassioError {
+  return new CassioError('CASSIO_OVERLOADED', `${count} ${what} are in flight on this connection`)
 }
 
 /** Returns what is wrong if a cell has flags or a value that clients must not set. */

@@ -135,7 +135,8 @@ function commonestUnchanged(cursors: Iterable<ChangesCursor>): string {
 /** @throws CassioError CASSIO_INVALID. */
 export function decodeCursor(text: string): WatchCursor {
   try {
-    const bytes = Buffer.from(text, 'base64url')
+    // The SDK appends '=' and a text of its own to the cursor of an event.
+    const bytes = Buffer.from(text.split('=', 1)[0]!, 'base64url')
     return bytes[0]! >= SHORT && bytes[0]! <= DATED ? decodeShort(bytes) : decodeLong(bytes)
   } catch {
     throw new CassioError('CASSIO_INVALID', 'the given place does not come from a watch')

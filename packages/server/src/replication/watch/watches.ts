@@ -47,6 +47,8 @@ const ANSWER_BYTES_MAX = 1024 * 1024
 interface Session {
   readonly watcher: Watcher
   readonly name: string
+  /** The login of the connection that has polled last. Each connection has its own. */
+  login: Login
   /** The number of the last answer. */
   number: number
   /**
@@ -102,6 +104,8 @@ export class Watches {
   private readonly expiryFeeds = new Set<ExpiryFeed>()
   private readonly feedOf = new Map<Watcher, Feed>()
   private readonly sessions = new Map<string, Session>()
+  /** The sessions that wait for their feed to start, by id. */
+  private readonly beginning = new Map<string, Pick<Session, 'login'>>()
   readonly backlogs: Backlogs
   readonly budget: WatchBudget<Watcher>
   private readonly answerBytesMax: number
@@ -200,6 +204,19 @@ export class Watches {
     return null
   }
 
+  /** Serves call 'watch-end'. It ignores the watches of other connections. */
+  endSessions(login: Login, id: string | undefined): void {
+    const { sessions, beginning } = this
+    for (const each of id === undefined ? [...sessions.keys(), ...beginning.keys()] : [id]) {
+      if (beginning.get(each)?.login === login) beginning.delete(each)
+      const session = sessions.get(each)
+      if (session?.login !== login) continue
+      sessions.delete(each)
+      session.watcher.fail(endedError())
+      session.watcher.close()
+    }
+  }
+
   /** @param report Called with each key of the cluster that expires from now on. */
   followExpiries(report: (key: Buffer) => void): ExpiryFeed {
     this.checkOpen()
@@ -230,7 +247,7 @@ export class Watches {
     for (;;) {
       const { permissions } = login
       const filter = readableFilter(given.filter, login, 'watch')
-      const answer = await this.answerFor(given, filter)
+      const answer = await this.answerFor(given, filter, login)
       // The caller's permissions may have changed during the wait. If that changes which keys it
       // may watch, the watch begins again.
       if (login.permissions === permissions) return answer
@@ -239,7 +256,11 @@ export class Watches {
     }
   }
 
-  private async answerFor(params: WatchParams, filter: KeyFilter): Promise<WatchAnswer> {
+  private async answerFor(
+    params: WatchParams,
+    filter: KeyFilter,
+    login: Login,
+  ): Promise<WatchAnswer> {
     const { id, answered, waitMs } = params
     const session = this.sessions.get(id)
     const level = ConsistencyLevel[params.level ?? 'QUORUM']
@@ -247,10 +268,11 @@ export class Watches {
     const number = session?.name === name ? session.number : Number.NaN
     const lost = answered === number - 1 ? session?.last : undefined
     if (session === undefined || (answered !== number && lost === undefined)) {
-      return this.begin(params, filter, level)
+      return this.begin(params, filter, level, login)
     }
     const askedMs = this.ports.nowMs()
     session.askedMs = askedMs
+    session.login = login
     session.rest.wake()
     // The previous answer was lost, so it is sent again.
     if (lost !== undefined) return lost
@@ -285,22 +307,34 @@ export class Watches {
     params: WatchParams,
     filter: KeyFilter,
     level: WatchLevel,
+    login: Login,
   ): Promise<WatchAnswer> {
     const { id, place: cursor } = params
     const beganMs = this.ports.nowMs()
     this.sessions.get(id)?.watcher.close()
     this.sessions.delete(id)
     const from = cursor === undefined ? undefined : decodeCursor(cursor)
-    const watcher = await this.open(filter, { from, level })
+    const attempt = { login }
+    this.beginning.set(id, attempt)
+    let watcher: Watcher
+    try {
+      watcher = await this.open(filter, { from, level })
+      // The watch has ended meanwhile, or a later call has begun it again.
+      if (this.beginning.get(id) !== attempt) {
+        watcher.close()
+        throw endedError()
+      }
+    } finally {
+      if (this.beginning.get(id) === attempt) this.beginning.delete(id)
+    }
     const last = this.answerOf(watcher.take(this.answerBytesMax), 1, params)
     const askedMs = this.ports.nowMs()
     const rest = new Sleeper(this.ports.timers)
-    // Another call with this id may have begun meanwhile.
-    this.sessions.get(id)?.watcher.close()
     const name = feedName({ filter, level })
     this.sessions.set(id, {
       watcher,
       name,
+      login,
       number: 1,
       last: this.kept(last, watcher),
       askedMs,
@@ -465,6 +499,10 @@ export function parseWatchParams<Filter>(
     (place === undefined || typeof place === 'string')
   if (!isValid) throw malformed()
   return { ...(params as WatchParams), filter: parse(filter) }
+}
+
+function endedError(): CassioError {
+  return new CassioError('CASSIO_CLOSED', 'the watch has ended')
 }
 
 function malformed(): CassioError {

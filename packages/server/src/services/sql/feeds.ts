@@ -57,6 +57,8 @@ export class SqlFeeds {
     const feed = answered === 0 && !this.feeds.has(id) ? this.open(id, login) : this.find(id, login)
     if (answered !== feed.answered) throw this.end(feed, unknownFeed())
     feed.answered += 1
+    // A feed holds one poll at a time, so `FEEDS_MAX` bounds the polls too.
+    feed.sleeper.wake()
     feed.idleTimer?.cancel()
     const sleepMs = answered > 0 && feed.unsent.isEmpty ? Math.min(Number(waitMs), WAIT_MS_MAX) : 0
     feed.idleTimer = this.timers.after(sleepMs + SILENCE_MS_MAX, () =>

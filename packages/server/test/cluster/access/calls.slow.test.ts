@@ -33,10 +33,10 @@ describe('permissions of calls', () => {
       }
       // Calls of leases name a lease, not a key: see `leases/permissions.test.ts`.
       // Those of SQL's subscriptions name a feed: see `sql/permissions.test.ts`.
-      // 'watch-hurry' names a watch by its random id, and returns nothing.
+      // 'watch-hurry' and 'watch-end' name a watch by its random id, and return nothing.
       // 'pass-time' names a time, and the calls of CQL name tables or nothing.
       const others =
-        /^(map$|whoami$|watch-hurry$|pass-time$|cql-|lease|sql-(changes|subscribe|unsubscribe))/
+        /^(map$|whoami$|watch-|pass-time$|cql-|lease|sql-(changes|subscribe|unsubscribe))/
       const methods = Object.keys(CALL_NEEDS).filter((each) => !others.test(each))
       const answers = async () => {
         const all: string[] = []

@@ -23,6 +23,7 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   'scan-by-key': 'read',
   watch: 'read',
   'watch-hurry': 'login',
+  'watch-end': 'login',
   // `leases/lease-checks.ts` also requires 'write' on the lease's name and on its keys.
   'lease-take': 'login',
   'lease-beat': 'login',
