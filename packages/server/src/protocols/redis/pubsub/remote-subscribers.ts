@@ -26,6 +26,8 @@ const NO_SUBSCRIBERS = 'none'
 export class RemoteSubscribers {
   private readonly announcer: Announcer
   private readonly quiet: QuietNodes
+  /** The peers that were called, and have answered no call since. */
+  private readonly owing = new WeakSet<PeerLink>()
 
   /** @param ownLevelMax The highest feature level that this node supports. */
   constructor(
@@ -115,19 +117,31 @@ export class RemoteSubscribers {
     const askedMs = this.ports.nowMs()
     const ask = async (peer: PeerLink): Promise<unknown[]> => {
       const { nodeId } = peer
+      this.owing.add(peer)
       const result = await this.ports.calls.call(peer, method, params, CALL_MS)
+      this.owing.delete(peer)
       if (result !== NO_SUBSCRIBERS) return [result]
       this.quiet.onPromise(nodeId!, askedMs)
       return []
     }
     const ended = await Promise.allSettled(
       peers.map((peer) => {
+        const isFar = isLocal && view!.isRemote(view!.seatOf(peer.nodeId!))
+        const isAwaited = !isFar && !this.hangs(peer)
         const answer = ask(peer)
-        if (!isLocal || !view!.isRemote(view!.seatOf(peer.nodeId!))) return answer
+        if (isAwaited) return answer
         answer.catch(() => {})
         return []
       }),
     )
     return ended.flatMap((end) => (end.status === 'fulfilled' ? end.value : []))
+  }
+
+  /**
+   * Whether waiting for a peer would only hold up the client. Silence alone does not show that: the
+   * peer may owe only writes to a slow disk. Once its link is full, waiting slows publishers down.
+   */
+  private hangs(peer: PeerLink): boolean {
+    return peer.isSilent && this.owing.has(peer) && peer.hasBudgetFor(0)
   }
 }
