@@ -30,7 +30,7 @@ export async function connectSdk(cluster: SimulatedCluster, name: string): Promi
 }
 
 /** A Redis connection answers in order, so each concurrent call gets its own. */
-function redisPool(cluster: SimulatedCluster, address: string, level = 'QUORUM') {
+export function redisPool(cluster: SimulatedCluster, address: string, level = 'QUORUM') {
   const ports = cluster.clientPorts('redis')
   const free: RedisClient[] = []
   return async (...command: (string | number)[]) => {

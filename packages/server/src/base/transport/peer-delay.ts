@@ -21,6 +21,9 @@ export class PeerDelay {
   /** `LagMeter` sets these two, by comparing the peer with the other nodes of its datacenter. */
   excessLagMs = 0
   usualMs = 0
+  /** The shorter of the last two pings' round trips, so that the end of a stall does not count. */
+  pingMs = 0
+  private lastPingMs = 0
   private recentMs = 0
   private owedSinceMs = Number.POSITIVE_INFINITY
 
@@ -58,11 +61,13 @@ export class PeerDelay {
     this.recentMs += (Math.min(tookMs, LAG_MS_MAX) - this.recentMs) * READ_SHARE
   }
 
-  /** @returns whether the estimate is still well below this ping, so that another should follow. */
+  /** @returns whether an estimate is still well below this ping, so that another should follow. */
   onPong(tookMs: number): boolean {
     const ms = Math.min(tookMs, LAG_MS_MAX)
+    this.pingMs = Math.min(ms, this.lastPingMs)
+    this.lastPingMs = ms
     this.recentMs = (this.recentMs + ms) / 2
-    return ms - this.recentMs > LAG_MS_MIN
+    return ms - this.recentMs > LAG_MS_MIN || isSlow(ms, this.pingMs)
   }
 
   /** A peer whose connections break is avoided for some seconds, like one that has stalled. */

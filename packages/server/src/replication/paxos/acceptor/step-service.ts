@@ -30,6 +30,8 @@ export interface StepServiceParts {
   /** Passes decided cells on within a datacenter. Undefined in a cluster without datacenters. */
   readonly spreader: () => Pick<CellSpreader, 'spread'> | undefined
   readonly time: { readonly nowMs: number }
+  /** Called with each step of a slow node in this datacenter, and the round trip to it. */
+  readonly onSlowStep: (step: Step, tripMs: number) => void
 }
 
 /** Checks Paxos requests (steps) against the cluster map, and passes them to the acceptor. */
@@ -65,7 +67,12 @@ export class StepService {
     link.traces?.onCall(id, STEP_METHODS[step.kind], undefined)
     // A step that arrives after its deadline is dropped, because the caller has given up.
     if (!(this.parts.time.nowMs <= buffer.readDoubleBE(from + Call.deadline))) return
-    if (step.epoch <= (this.parts.view()?.map.epoch ?? -1)) this.serve(step, answers, id)
+    const view = this.parts.view()
+    const seat = view?.seatOf(answers.nodeId) ?? -1
+    const peer = view?.peers[seat]
+    if (peer?.isSlow === true && !view!.isRemote(seat))
+      this.parts.onSlowStep(step, peer.delay.pingMs)
+    if (step.epoch <= (view?.map.epoch ?? -1)) this.serve(step, answers, id)
     else void this.catchUp(step.epoch).then(() => this.serve(step, answers, id))
   }
 
@@ -88,7 +95,10 @@ export class StepService {
 
 /** Sends the answers to the steps that came over one link. A step's id serves as its token. */
 export class StepAnswers implements StepSink {
-  constructor(readonly link: Link) {}
+  constructor(
+    readonly link: Link,
+    readonly nodeId: string,
+  ) {}
 
   onAnswer(id: number, answer: StepAnswer): void {
     const { link } = this

@@ -32,6 +32,7 @@ import { Inquiry } from './inquiry'
 import { type Job, KeyQueue, mayBeDone } from './key-queue'
 import { type LastCell, LastCells } from './last-cells'
 import { type AgreedCell, type CellTest, Look } from './phase'
+import { RightOfWay } from './right-of-way'
 import { type RoundPorts, type RoundResult, runNextRound, runRound } from './round'
 import { late, TimedJob, Work } from './round-work'
 import type { SoleReplica } from './sole-replica'
@@ -99,10 +100,11 @@ const BACKDATED_MS_MAX = 1_000
  *    replica needs no messages for that (`sole-round.ts`).
  * 2. Other nodes may run rounds on the same key. If two rounds conflict, one is refused, and is
  *    retried after a random backoff. Across datacenters, nodes take advisory locks instead
- *    (`contended-key-locks.ts`).
+ *    (`contended-key-locks.ts`). A slow node's rounds go first (`right-of-way.ts`).
  * 3. If a transaction has locked the key, the operations wait until the lock is gone.
  */
 export class SerialCoordinator {
+  readonly rightOfWay: RightOfWay
   private readonly roundPorts: RoundPorts = {
     wallMs: () => this.parts.wallMs(),
     ballot: () => this.ballot(),
@@ -128,6 +130,7 @@ export class SerialCoordinator {
       soleReplica: (partition) => parts.soleReplica?.(partition),
       headers: parts.headers,
     }
+    this.rightOfWay = new RightOfWay(parts.timers, parts.time, (key) => this.isBusy(key))
     this.deadlines = new Deadlines(parts.timers, parts.time)
     this.lastCells = new LastCells(this.tuning.lastCellsBytes)
     this.busy = new BusyKeys(this.tuning.busyChanges)
@@ -200,6 +203,7 @@ export class SerialCoordinator {
     for (const queue of this.queues.values()) queue.rejectAll((job) => closed(mayBeDone(job)))
     for (const inquiry of this.inquiries) inquiry.giveUp()
     this.deadlines.close()
+    this.rightOfWay.close()
   }
 
   /** A node whose clock is wrong cannot tell which values have expired. */
@@ -239,6 +243,8 @@ export class SerialCoordinator {
       try {
         const backlog = queue.isUrgent ? undefined : this.parts.headers?.whenShort(name)
         if (backlog !== undefined) await backlog
+        const othersRound = this.rightOfWay.whenFree(name)
+        if (othersRound !== undefined) await othersRound
         const isHeld = typeof end === 'object' && (await this.isStillLocked(queue, partition, end))
         if (!isHeld && this.needsContendedLock(queue) && queue.declineLocks()) continue
         const lock = isHeld ? undefined : this.askForContendedLock(queue)
@@ -407,7 +413,9 @@ export class SerialCoordinator {
     if (showsContention(ballot, result.above, this.parts.wallMs())) this.parts.onRefused?.(key)
     // Another node has written the key since this ballot was promised, but may have finished by
     // now. So retry immediately, with a prepare.
-    if (last !== undefined) return this.round(queue, partition)
+    if (last !== undefined && this.rightOfWay.whenFree(name) === undefined) {
+      return this.round(queue, partition)
+    }
     this.giveUpIfHopeless(result)
     return 'refused'
   }
