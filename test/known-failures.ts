@@ -58,17 +58,6 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
       'So does seed 100000000069, at LOCAL_QUORUM. In seed 100000000079 such rounds leave a ' +
       'write at ALL from inside a home 7 ms for the further round of `SerialService.reach`.',
   },
-  {
-    file: 'test/sim/scenarios/distant-rounds.test.ts',
-    test: 'scenario: many callers ask for a lock in two homes: a later one comes last',
-    seed: 1,
-    isStaged: true,
-    symptom: /Received: "overtaken: [1-9]\d*"/,
-    cause:
-      "A round lets only one caller join a lock's line, because its time is the caller's fence. " +
-      'Across a long link, the joins behind it wait until their attempts end. Their retries ' +
-      'then queue behind later callers. Found by the simulator, seed 140475660893 of version 0.6.0.',
-  },
 ]
 
 export function knownFailuresOf(test: string): KnownFailure[] {

@@ -1,4 +1,4 @@
-import type { LockLine } from '@cassiopeia/protocol'
+import { type LockLine, turnsAhead } from '@cassiopeia/protocol'
 
 export {
   filterLine,
@@ -40,5 +40,23 @@ export class DeadEntryDetector {
       else if (nowMs - last.sinceMs > ttlMs) return [id]
       return []
     })
+  }
+}
+
+/** The bounds of a waiter's pause: in all, and for each handover that it waits for. */
+const PAUSE_MS = { min: 1, perTurnMax: 20, max: 2_000 }
+
+/** Paces the polls of a waiter: it looks again when half of its expected wait has passed. */
+export class PollPace {
+  private first: { readonly turns: number; readonly atMs: number } | undefined
+
+  pauseMs(line: LockLine, id: string, nowMs: number): number {
+    // At a barrier, every entry is shared. Its callers poll less often the later they came.
+    const isBarrier = line.entries[0]?.seats === 0
+    const turns = isBarrier ? line.entries.findIndex((e) => e.id === id) : turnsAhead(line, id)
+    this.first ??= { turns, atMs: nowMs }
+    const turnMs = (nowMs - this.first.atMs) / (1 + Math.max(0, this.first.turns - turns))
+    const perTurnMs = Math.min(Math.max(PAUSE_MS.min, turnMs / 2), PAUSE_MS.perTurnMax)
+    return Math.min(Math.max(1, turns) * perTurnMs, isBarrier ? PAUSE_MS.max / 4 : PAUSE_MS.max)
   }
 }

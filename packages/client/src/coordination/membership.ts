@@ -7,7 +7,14 @@ import { retryAfterProcessPause } from '../connection/process-pause'
 import { type ClientEvents, notify } from '../events'
 import type { Key } from '../keys/keys'
 import type { CoordinationClient } from './coordination-client'
-import { DeadEntryDetector, EMPTY, filterLine, type LockLine, type LockLineEntry } from './line'
+import {
+  DeadEntryDetector,
+  EMPTY,
+  filterLine,
+  type LockLine,
+  type LockLineEntry,
+  PollPace,
+} from './line'
 import { SharedLine } from './shared-line'
 import { ABOVE_RATE, pause, pollUntil, type WaitPorts } from './waiting'
 
@@ -67,7 +74,7 @@ const HOLD_NAMES = new Set(['ttlMs', 'waitMs', 'signal', 'onLost', 'onProblem'])
 export const TTL_MS = { min: 1_000, standard: 30_000, max: 3_600_000 }
 /** How many heartbeats are sent within `ttlMs`. */
 const BEATS_PER_TTL = 3
-const POLL_MS = { min: 20, max: 500 }
+const POLL_MS = { max: 500 }
 
 /**
  * This program's entry in a line. A line is the queue that a lock, semaphore or barrier stores
@@ -79,6 +86,7 @@ export class LineMembership implements Held {
   private readonly controller = new AbortController()
   private readonly line: SharedLine
   private readonly detector = new DeadEntryDetector()
+  private readonly pace = new PollPace()
   private readonly id: string
   private readonly ttlMs: number
   /** Until this time no other member can have removed this entry as dead. */
@@ -100,12 +108,12 @@ export class LineMembership implements Held {
     this.ttlMs = ttlOf(options)
     checkNames(options, HOLD_NAMES)
     checkCallback('onProblem', options.onProblem)
-    this.line = new SharedLine(client, key, ports.atomic)
     this.id = Array.from({ length: 4 }, () =>
       Math.floor(ports.random.unit() * 2 ** 32)
         .toString(16)
         .padStart(8, '0'),
     ).join('')
+    this.line = new SharedLine(client, key, ports.atomic, this.id)
   }
 
   get signal(): AbortSignal {
@@ -215,9 +223,8 @@ export class LineMembership implements Held {
 
   /** How long to wait before the next poll: shorter near the front of the line. */
   private get pollMs(): number {
-    const index = this.entries.findIndex(({ id }) => id === this.id)
-    const ms = POLL_MS.min * Math.max(1, index)
-    return Math.min(ms, POLL_MS.max) * (0.5 + this.ports.random.unit())
+    const ms = this.pace.pauseMs(this.line.latest ?? EMPTY, this.id, this.nowMs)
+    return Math.min(ms * (0.5 + this.ports.random.unit()), Math.max(1, this.beatAtMs - this.nowMs))
   }
 
   private async join(own: Own): Promise<void> {

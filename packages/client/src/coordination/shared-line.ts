@@ -6,13 +6,16 @@ import {
   type SerialAnswer,
 } from '@cassiopeia/protocol'
 import type { AtomicCalls } from '../atomic/atomic-calls'
-import { conditionalReceipt } from '../atomic/conditions'
+import { conditionalReceipt, entryOf, publicStamp } from '../atomic/conditions'
 import { isUnknownToNode } from '../atomic/counters'
 import type { Entry } from '../dispatch/answers'
 import { encodeKey, type Key } from '../keys/keys'
 import type { CoordinationClient } from './coordination-client'
+import { JoinWindow } from './join-window'
 import { isLine, keptForMs, type LockLine } from './line'
 import { SharedValue } from './shared-value'
+
+const WINDOWS = new WeakMap<CoordinationClient, JoinWindow>()
 
 /**
  * A line is a lock's queue of holders and waiters (its members). Each member edits only its own
@@ -20,13 +23,27 @@ import { SharedValue } from './shared-value'
  */
 export class SharedLine extends SharedValue<LockLine> {
   private lacksLineCommand = false
+  private readonly window: JoinWindow
 
   constructor(
     client: CoordinationClient,
     key: Key,
     private readonly atomic: Pick<AtomicCalls, 'run'>,
+    /** The id of this member's entry. */
+    private readonly member: string,
   ) {
     super(client, key, keptForMs, isLine)
+    this.window = WINDOWS.get(client) ?? new JoinWindow()
+    WINDOWS.set(client, this.window)
+  }
+
+  /** Of a long line, this reads only an excerpt: the front, and the member's own entry. */
+  override async read(): Promise<LockLine | undefined> {
+    const command = { do: 'get', member: this.member } as const
+    const { found, stamp } = await this.atomic.run(encodeKey(this.key), command, {})
+    this.see(found && (entryOf(found, publicStamp(stamp), false) as Entry<LockLine>))
+    this.isUnsure = false
+    return this.latest
   }
 
   /**
@@ -35,7 +52,12 @@ export class SharedLine extends SharedValue<LockLine> {
    * @returns the stamp of the change; undefined if the line has no such entry.
    * @throws CassioError as `change` does.
    */
-  async edit(edit: LineEdit): Promise<string | undefined> {
+  edit(edit: LineEdit): Promise<string | undefined> {
+    if (!('join' in edit)) return this.apply(edit)
+    return this.window.run(encodeKey(this.key), () => this.apply(edit))
+  }
+
+  private async apply(edit: LineEdit): Promise<string | undefined> {
     const command = { do: 'line', edit: encodeValue(edit).bytes } as const
     // Let a node apply the edit, unless the last write's outcome is unknown and this is a join. A
     // join must then read the line first, whereas a heartbeat or leave is safe to repeat.

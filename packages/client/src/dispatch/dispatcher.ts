@@ -46,6 +46,7 @@ import { barrierRequest, nameOperation, namePredecessor } from './operation-name
 import { receiptOf, unchain } from './order/chained-writes'
 import type { DeferredWrites } from './order/deferred-writes'
 import { KeyOrder, type OrderOwner } from './order/key-order'
+import { commandOf } from './order/key-use'
 import type { Hold } from './order/lane'
 import { answerFor, copyOf, errorFor } from './order/merged-writes'
 import { givesUp } from './overdue-policy'
@@ -572,9 +573,16 @@ export class Dispatcher implements PoolOwner, OrderOwner {
     const near =
       replicas.length > 1 && this.prefers(replicas, operation, nowMs)
         ? replicas[0]
-        : chooseNode(replicas, this.pool.near, operation, this.turn, nowMs)
+        : (this.nodeForLine(replicas, operation, nowMs) ??
+          chooseNode(replicas, this.pool.near, operation, this.turn, nowMs))
     if (this.datacenters === undefined) return near
     return this.datacenters.choose(operation, near, this.turn, nowMs)
+  }
+
+  /** The edits of a lock's line do not take turns among nodes, so that they arrive in order. */
+  private nodeForLine(replicas: readonly PoolNode[], operation: Operation, nowMs: number) {
+    if (operation.isWrite || commandOf(operation.body)?.do !== 'line') return undefined
+    return replicas.find((node) => isFirstRate(node, operation, nowMs) && !isSlow(node, replicas))
   }
 
   /**

@@ -24,7 +24,11 @@ export interface SerialCondition {
 
 /** An atomic operation on one key. */
 export type SerialCommand =
-  | { readonly do: 'get' }
+  /**
+   * With `member`, the id of an entry, a lock's line is answered by its `excerptFor` that member.
+   * Nodes before 0.7.0 ignore it.
+   */
+  | { readonly do: 'get'; readonly member?: string }
   | {
       readonly do: 'set'
       readonly value: GivenValue

@@ -7,6 +7,8 @@ export interface LockLine {
   readonly entries: readonly LockLineEntry[]
   /** Only for barriers: how many rounds are complete. */
   readonly round?: number
+  /** Only in the result of `excerptFor`, which is never stored: its member's `turnsAhead`. */
+  readonly turns?: number
 }
 
 export interface LockLineEntry {
@@ -26,6 +28,13 @@ export interface LockLineEntry {
   readonly data?: unknown
   /** Whether the member has been asked to leave. */
   readonly isLeaving?: boolean
+  /** The member's fencing token in hex digits. Absent if an SDK or a node before 0.7.0 wrote it. */
+  readonly fence?: string
+  /**
+   * A value of `beat`, and the wall clock of the node that first saw that value. SDKs and nodes
+   * before 0.7.0 copy it unchanged when they raise `beat`.
+   */
+  readonly seen?: readonly [beat: number, wallMs: number]
 }
 
 export function isLine({ entries }: Partial<LockLine>): boolean {
@@ -53,8 +62,42 @@ export function updateLineEntry(
   return { ...line, entries }
 }
 
+/** Roughly how many handovers a member must wait for; 0 if it is admitted, or has no entry. */
+export function turnsAhead({ entries, turns }: LockLine, id: string): number {
+  if (turns !== undefined) return turns
+  const index = entries.findIndex((each) => each.id === id)
+  if (index <= 0) return 0
+  const { kind, seats } = entries[index]!
+  if (seats) return Math.floor(index / seats)
+  return kind === 'alone' ? index : entries.slice(0, index).filter(isExclusive).length
+}
+
+/** A shorter line is always read whole. */
+const EXCERPT_ENTRIES_MIN = 16
+
+/**
+ * Returns what one member needs of a long line: the front, and its own entry. The front ends with
+ * the last entry that it takes to keep the member waiting. So the member is admitted in the excerpt
+ * exactly if it is admitted in the line. Barriers count all entries, and get the whole line.
+ */
+export function excerptFor(line: LockLine, id: string): LockLine {
+  const { entries } = line
+  const index = entries.length < EXCERPT_ENTRIES_MIN ? -1 : entries.findIndex((e) => e.id === id)
+  const own = entries[index]
+  if (own === undefined || own.seats === 0) return line
+  const front = own.seats ?? (own.kind === 'alone' ? 1 : entries.findIndex(isExclusive) + 1)
+  return {
+    entries: [...entries.slice(0, Math.min(index, front)), own],
+    turns: turnsAhead(line, id),
+  }
+}
+
+function isExclusive({ kind }: LockLineEntry): boolean {
+  return kind !== 'shared'
+}
+
 /** The nodes' clocks, which decide on expiry, may differ by this much. */
-const CLOCKS_APART_MS = 15_000
+export const CLOCKS_APART_MS = 15_000
 
 /** How long a barrier remembers its rounds while no caller waits at it. */
 const ROUND_KEPT_MS = 3_600_000

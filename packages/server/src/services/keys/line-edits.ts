@@ -1,132 +1,175 @@
+import type { Ports } from '@cassiopeia/env'
 import {
-  CassioError,
   checkSizes,
-  decodeValue,
-  EXPIRY_MS_MAX,
   editLine,
   encodeValue,
-  invariant,
-  KeyMap,
-  keptForMs,
-  type LineEdit,
+  errorOfRepeat,
+  filterLine,
   type LockLine,
   type LockLineEntry,
+  type Moment,
   momentOf,
   type SerialAnswer,
   type StampText,
-  ValueKind,
+  updateLineEntry,
 } from '@cassiopeia/protocol'
 import type { Effect, KeyState } from '../../replication/paxos/operations/advance'
 import { found } from '../../replication/paxos/operations/commands'
+import type { OperationOptions, SerialService } from '../../replication/paxos/serial-service'
+import { expiryOf, LineSweeper, withoutOverdue } from './dead-entries'
+import { LineCodec, parseEdit } from './line-codec'
+import { LineJoins, NEXT_WAVE, type Turn } from './line-joins'
 
 /**
  * Changes the *line* of a lock, its queue of holder and waiters
  * (`protocol/src/values/lock-line.ts`), in the order in which the calls arrive. If clients changed
  * the line with conditional writes instead, a distant client would always lose to nearer ones.
  *
- * A caller's fencing token is the time part ("moment") of the stamp with which it joined the line.
- * All operations of a Paxos round share that moment, and tokens must differ. So a round may have at
- * most one join. Joins of a key wait for each other here, and a join moves to the next round if the
- * current round may already have a join.
+ * - `line-joins.ts` keeps joins in order until a Paxos round takes them.
+ * - `dead-entries.ts` removes the entries of members that have died.
+ * - `line-reads.ts` answers the polls of waiters.
+ *
+ * A member's fencing token is the time part ("moment") of the stamp in the answer to its join. All
+ * operations of a round share one moment, but tokens must differ. So the last join of a wave gets
+ * the round's moment, and the others get the moments just below it. A token always lies above the
+ * moment of the key's change before the round, and never above the round's own. Hence tokens rise
+ * from round to round, also beside SDKs and earlier nodes that use the round's moment. A join that
+ * finds no such moment left waits for the next wave.
  */
 
-export interface LineEditOptions {
-  readonly wallMs: number
-  readonly valueBytesMax: number
+export interface LineEditsParts {
+  readonly serial: Pick<SerialService, 'run'>
+  readonly ports: Pick<Ports, 'clock' | 'timers'>
+  readonly valueBytesMax: () => number
 }
 
-/** Runs an atomic operation on the key, with the call's id and deadline. */
-export type RunOnKey = (
-  operation: (keyState: KeyState, stamp: StampText) => Effect,
-) => Promise<unknown>
+export interface LineCall {
+  readonly token: StampText
+  readonly isRepeat: boolean
+  readonly deadlineMs: number
+}
 
-const NEXT_ROUND: SerialAnswer = Object.freeze({ applied: false })
+/** What an edit knows besides the line. */
+interface Round {
+  readonly stamp: StampText
+  /** No fencing token of this key is higher. A join raises it. */
+  fence: Moment
+  /** The size of the encoded line, or a little more. A join raises it. */
+  bytes: number
+}
+
+/** Returns the new line, or `line` itself to change nothing. `answer` replaces the usual one. */
+type Change = (
+  line: LockLine | undefined,
+  round: Round,
+) => { readonly line: LockLine | undefined; readonly answer?: SerialAnswer }
+
+/** The time limit for removing dead entries. */
+const SWEEP_MS = 5_000
+/** More than an entry grows by `fence`, `seen` and a rising `beat`. */
+const ENTRY_GROWTH_BYTES = 64
+const FENCE = /^[0-9a-f]{16}$/
 
 export class LineEdits {
-  /** By key: resolves when the latest join has ended. The calls' deadlines bound the wait. */
-  private readonly joins = new KeyMap<Promise<unknown>>()
-  /** The stamp of the latest edit after which its round certainly has no join yet. */
-  private beforeJoin: StampText | undefined
+  private readonly codec = new LineCodec()
+  private readonly joins = new LineJoins()
+  private readonly sweeper: LineSweeper
+  /** As the latest edit has left it. A round runs its operations without a break. */
+  private latest: Round | undefined
 
-  /** @throws CassioError CASSIO_INVALID, CASSIO_VALUE_TOO_LARGE, and the errors of `run`. */
-  async carryOut(key: Buffer, encoded: Buffer, options: LineEditOptions, run: RunOnKey) {
+  constructor(private readonly parts: LineEditsParts) {
+    this.sweeper = new LineSweeper(parts.ports, (key, isDead) => {
+      const change: Change = (line) => ({
+        line: line && filterLine({ ...line }, (each) => !isDead(each)),
+      })
+      return this.run(key, change, parts.ports.clock.monotonicMs() + SWEEP_MS, { mayRepeat: true })
+    })
+  }
+
+  /** @throws CassioError CASSIO_INVALID, CASSIO_VALUE_TOO_LARGE, and as `SerialService.run`. */
+  async carryOut(key: Buffer, encoded: Buffer, call: LineCall): Promise<SerialAnswer> {
     const edit = parseEdit(encoded)
-    let creationStamp: StampText | undefined
+    const { token, isRepeat, deadlineMs } = call
+    const tokens = [token]
+    if (!('join' in edit)) {
+      // A second heartbeat does no harm. So it takes no space in the key's record of operations.
+      const options = 'beat' in edit ? { mayRepeat: true, isRepeat } : { tokens, isRepeat }
+      return this.run(key, (line) => ({ line: editLine(line, edit) }), deadlineMs, options)
+    }
+    // A retry finds its entry in the line, even if a crowd has pushed its token out of the record.
+    const join = (turn: Turn, untilMs: number) =>
+      this.run(key, this.joining(key, edit.join, encoded.length, turn), untilMs, { tokens })
+    return this.joins.add(key.toString('latin1'), token, deadlineMs, join).catch((error) => {
+      throw isRepeat ? errorOfRepeat(error) : error
+    })
+  }
+
+  close(): void {
+    this.sweeper.close()
+  }
+
+  private joining(key: Buffer, given: LockLineEntry, givenBytes: number, turn: Turn): Change {
+    return (line, round) => {
+      const own = line?.entries.find(({ id }) => id === given.id)
+      const moment = momentOf(round.stamp)
+      const answerWith = (fence: Moment) => ({
+        applied: true,
+        stamp: fence + round.stamp.slice(fence.length),
+        ...(line === undefined && { isAlone: true }),
+      })
+      const isPlaced = own !== undefined || (turn.isDue() && round.fence < moment)
+      turn.setPlaced(isPlaced)
+      if (!isPlaced) return { line, answer: NEXT_WAVE }
+      if (own !== undefined) {
+        // An earlier attempt has joined. If its token is unknown, the SDK replaces the entry.
+        if (typeof own.fence !== 'string' || !FENCE.test(own.fence)) return { line }
+        const renewed = updateLineEntry(line!, own.id, { beat: own.beat + 1 })
+        return { line: renewed, answer: answerWith(own.fence) }
+      }
+      const [lowest, wanted] = [plus(round.fence, 1), plus(moment, -turn.behind)]
+      round.fence = wanted > lowest ? wanted : lowest
+      const { seen: _, ...entry } = { ...given, fence: round.fence }
+      const joined = { ...line, entries: [...(line?.entries ?? []), entry] }
+      round.bytes += givenBytes + ENTRY_GROWTH_BYTES
+      // Only joins are refused, so that the members of a full line can still renew and leave.
+      if (round.bytes > this.parts.valueBytesMax()) {
+        const { kind, bytes } = encodeValue(withoutOverdue(joined, this.wallMs))
+        checkSizes(key, bytes, kind, this.parts.valueBytesMax())
+      }
+      return { line: joined, answer: answerWith(round.fence) }
+    }
+  }
+
+  private async run(key: Buffer, change: Change, deadlineMs: number, options: OperationOptions) {
+    let report = () => {}
     const operation = (keyState: KeyState, stamp: StampText): Effect => {
       const { changed, value } = keyState
-      const mayFollowJoin = momentOf(changed) === momentOf(stamp) && changed !== this.beforeJoin
-      if ('join' in edit && mayFollowJoin) return { result: NEXT_ROUND }
-      const before = value && parseLine(value.kind, value.bytes)
-      const after = before === null ? before : editLine(before, edit)
-      if (after === before) return { result: found(keyState, false) }
-      const next = after ? storedLine(key, after, options) : null
-      if (!('join' in edit) && !mayFollowJoin) this.beforeJoin = stamp
-      if (before === undefined) creationStamp = stamp
-      return { next, result: { applied: true, stamp } satisfies SerialAnswer }
+      const before = value && this.codec.decode(value)
+      const isNext = this.latest?.stamp === changed && momentOf(changed) === momentOf(stamp)
+      const round = isNext
+        ? { ...this.latest!, stamp }
+        : { stamp, fence: momentOf(changed), bytes: value?.bytes.length ?? 0 }
+      report = before ? () => {} : () => this.sweeper.note(key, undefined)
+      if (before === null) return { result: found(keyState, false) }
+      const { line: edited, answer } = change(before, round)
+      if (edited === before) return { result: answer ?? found(keyState, false) }
+      const { wallMs } = this
+      const line = edited && withoutOverdue(edited, wallMs)
+      this.latest = round
+      report = () => this.sweeper.note(key, line)
+      const next = line ? this.codec.encode(line, expiryOf(line, wallMs)) : null
+      return { next, result: answer ?? ({ applied: true, stamp } satisfies SerialAnswer) }
     }
-    const repeat = async (): Promise<SerialAnswer> => {
-      for (;;) {
-        const answer = (await run(operation)) as SerialAnswer
-        if (answer === NEXT_ROUND) continue
-        return answer.applied && answer.stamp === creationStamp
-          ? { ...answer, isAlone: true }
-          : answer
-      }
-    }
-    return 'join' in edit ? this.inTurn(key.toString('latin1'), repeat) : repeat()
+    const answer = await this.parts.serial.run(key, operation, deadlineMs, options)
+    report()
+    return answer as SerialAnswer
   }
 
-  private async inTurn(name: string, join: () => Promise<SerialAnswer>): Promise<SerialAnswer> {
-    const joined = this.joins.get(name)?.then(join) ?? join()
-    const ended = joined.catch(() => {})
-    this.joins.set(name, ended)
-    await ended
-    invariant(this.joins.has(name), 'a key is listed until its last join has ended')
-    if (this.joins.get(name) === ended) this.joins.delete(name)
-    return joined
+  private get wallMs(): number {
+    return this.parts.ports.clock.wallMs()
   }
 }
 
-function storedLine(key: Buffer, line: LockLine, { wallMs, valueBytesMax }: LineEditOptions) {
-  const { kind, bytes } = encodeValue(line)
-  checkSizes(key, bytes, kind, valueBytesMax)
-  return { kind, bytes, expiryMs: Math.min(Math.ceil(wallMs + keptForMs(line)), EXPIRY_MS_MAX) }
-}
-
-/** @returns null if the key is used for something else. */
-function parseLine(kind: ValueKind, bytes: Buffer): LockLine | null {
-  const line = decoded(kind, bytes) as Partial<LockLine>
-  return Array.isArray(line.entries) && line.entries.every(isEntry) ? (line as LockLine) : null
-}
-
-/** The edits `beat` (a heartbeat) and `leave` have only an id, so they never exceed this size. */
-const UPKEEP_BYTES_MAX = 128
-
-/** Whether an edit can only keep or remove an entry that the line has already. */
-export function isBeatOrLeave(encoded: Buffer): boolean {
-  if (encoded.length > UPKEEP_BYTES_MAX) return false
-  const { join, beat, leave } = decoded(ValueKind.messagePack, encoded)
-  return join === undefined && typeof (beat ?? leave) === 'string'
-}
-
-function parseEdit(encoded: Buffer): LineEdit {
-  const { join, beat, leave } = decoded(ValueKind.messagePack, encoded)
-  if (isEntry(join)) return { join }
-  if (typeof beat === 'string') return { beat }
-  if (typeof leave === 'string') return { leave }
-  throw new CassioError('CASSIO_INVALID', "the change of a lock's line is malformed")
-}
-
-function isEntry(given: unknown): given is LockLineEntry {
-  const { id, ttlMs, beat } = Object(given) as Partial<LockLineEntry>
-  return typeof id === 'string' && Number.isFinite(ttlMs) && ttlMs! > 0 && Number.isFinite(beat)
-}
-
-/** Returns the fields of a value; none if it is damaged. */
-function decoded(kind: ValueKind, bytes: Buffer): Readonly<Record<string, unknown>> {
-  try {
-    return Object(decodeValue(kind, bytes))
-  } catch {
-    return {}
-  }
+function plus(moment: Moment, count: number): Moment {
+  return (BigInt(`0x${moment}`) + BigInt(count)).toString(16).padStart(moment.length, '0')
 }

@@ -23,7 +23,8 @@ import type { Effect, KeyState, Task } from '../../replication/paxos/operations/
 import { found, type KeyCommand, perform } from '../../replication/paxos/operations/commands'
 import type { SerialService } from '../../replication/paxos/serial-service'
 import { CallChains, withLostValue } from './call-chains'
-import type { LineEdits, RunOnKey } from './line-edits'
+import type { LineEdits } from './line-edits'
+import type { LineReads } from './line-reads'
 
 const STAMP_TEXT = /^[0-9a-f]{32}$/
 const FENCE = /^[0-9a-f]{16}$/
@@ -52,6 +53,7 @@ export interface SerialCallOptions {
   /** Whether the call comes directly from a client, and was not forwarded by another node. */
   readonly isFirst: boolean
   readonly lines: LineEdits
+  readonly lineReads: LineReads
   readonly changeCollection: CollectionChanger
   readonly keyspaces: KeyspaceRules
   /** `KeyspaceRules.epoch` at the client's node, when the call began. */
@@ -79,7 +81,9 @@ export async function answerSerial(
     const client = { level: levelIn(params), deadlineMs: options.deadlineMs }
     return runFromOutside(serial, params, client, (each) => carryOut(serial, each, options))
   }
-  if (!options.isFirst || command.do === 'get') return carryOut(serial, params, options)
+  // Polls of a busy line often need a round, so they go to the key's leader as its edits do.
+  const isLocal = command.do === 'get' && command.member === undefined
+  if (!options.isFirst || isLocal) return carryOut(serial, params, options)
   return serial.forwarder.runNamed(forwardedCall(params, options.deadlineMs), (isRepeat) =>
     carryOut(serial, isRepeat ? { ...params, isRepeat } : params, options),
   )
@@ -133,7 +137,12 @@ async function carryOut(
 ): Promise<SerialAnswer> {
   const { key, command, token, isRepeat = false } = params
   const { deadlineMs, keyspaces, epoch } = options
-  if (command.do === 'get') return findSerial(serial, key, options)
+  if (command.do === 'get') {
+    if (command.member === undefined) return findSerial(serial, key, options)
+    const answer = await options.lineReads.read(key, command.member, deadlineMs)
+    keyspaces.check(key, epoch)
+    return answer
+  }
   if (command.do === 'outcome') return findOutcome(serial, key, command.token, deadlineMs)
   const name = { tokens: [token], isRepeat }
   const runTask = async (task: Task['run'], mayBeIdle = false) => {
@@ -146,8 +155,7 @@ async function carryOut(
     params.follows === undefined ? runTask : (task) => chainsOf(serial).run(params, task, runTask)
   let answer: SerialAnswer
   if (command.do === 'line') {
-    const run: RunOnKey = (operation) => serial.run(key, operation, deadlineMs, name)
-    answer = await options.lines.carryOut(key, command.edit, options, run)
+    answer = await options.lines.carryOut(key, command.edit, { token, isRepeat, deadlineMs })
   } else if (command.do === 'collection') {
     answer = await options.changeCollection(key, command, epoch, runInOrder)
   } else {
@@ -212,7 +220,7 @@ function parseParams(params: unknown): SerialParams {
 function isCommand(command: Record<string, unknown> | undefined): boolean {
   switch (command?.do) {
     case 'get':
-      return true
+      return command.member === undefined || typeof command.member === 'string'
     case 'check':
     case 'del':
       return isCondition(command.when)

@@ -1,0 +1,77 @@
+import {
+  CassioError,
+  decodeValue,
+  encodeValue,
+  type LineEdit,
+  type LockLine,
+  type LockLineEntry,
+  type StoredValue,
+  ValueKind,
+} from '@cassiopeia/protocol'
+
+/**
+ * Converts between a lock's line and its stored value. A line of thousands takes a millisecond
+ * each way. So the latest line is remembered, and a Paxos round encodes only its last edit.
+ */
+export class LineCodec {
+  private latest: { readonly value: StoredValue; readonly line: LockLine | null } | undefined
+
+  /** @returns null if the key is used for something else. */
+  decode(value: StoredValue): LockLine | null {
+    const known = this.latest?.value
+    if (known !== value && (known?.kind !== value.kind || !known.bytes.equals(value.bytes))) {
+      const line = decoded(value.kind, value.bytes) as Partial<LockLine>
+      const isLine = Array.isArray(line.entries) && line.entries.every(isEntry)
+      this.latest = { value, line: isLine ? (line as LockLine) : null }
+    }
+    return this.latest!.line
+  }
+
+  /** Returns a value whose bytes are made when they are first needed. */
+  encode(line: LockLine, expiryMs: number): StoredValue {
+    let bytes: Buffer | undefined
+    const value = {
+      kind: ValueKind.messagePack,
+      expiryMs,
+      get bytes() {
+        bytes ??= encodeValue(line).bytes
+        return bytes
+      },
+    }
+    this.latest = { value, line }
+    return value
+  }
+}
+
+/** The edits `beat` (a heartbeat) and `leave` have only an id, so they never exceed this size. */
+const UPKEEP_BYTES_MAX = 128
+
+/** Whether an edit can only keep or remove an entry that the line has already. */
+export function isBeatOrLeave(encoded: Buffer): boolean {
+  if (encoded.length > UPKEEP_BYTES_MAX) return false
+  const { join, beat, leave } = decoded(ValueKind.messagePack, encoded)
+  return join === undefined && typeof (beat ?? leave) === 'string'
+}
+
+/** @throws CassioError CASSIO_INVALID. */
+export function parseEdit(encoded: Buffer): LineEdit {
+  const { join, beat, leave } = decoded(ValueKind.messagePack, encoded)
+  if (isEntry(join)) return { join }
+  if (typeof beat === 'string') return { beat }
+  if (typeof leave === 'string') return { leave }
+  throw new CassioError('CASSIO_INVALID', "the change of a lock's line is malformed")
+}
+
+function isEntry(given: unknown): given is LockLineEntry {
+  const { id, ttlMs, beat } = Object(given) as Partial<LockLineEntry>
+  return typeof id === 'string' && Number.isFinite(ttlMs) && ttlMs! > 0 && Number.isFinite(beat)
+}
+
+/** Returns the fields of a value; none if it is damaged. */
+function decoded(kind: ValueKind, bytes: Buffer): Readonly<Record<string, unknown>> {
+  try {
+    return Object(decodeValue(kind, bytes))
+  } catch {
+    return {}
+  }
+}
