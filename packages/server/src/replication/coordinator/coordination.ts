@@ -110,7 +110,7 @@ export class Coordination {
   /** The number of stalled requests (see `stall`), and their bytes. */
   stalled = 0
   private stalledBytes = 0
-  /** The number of reads in flight that only compare replicas. They count against no limit. */
+  /** The number of reads in flight for which no client waits. They count against no limit. */
   background = 0
   private readonly wheel: DeadlineWheel
   private timer: Timer | undefined

@@ -44,7 +44,7 @@ const SLOTS = 4_096
 const POLL_MS = 5
 /** Limits the wait that another node may ask for. */
 const WAIT_MS_MAX = 60_000
-/** The most own hints that are replayed at a time, so that they leave room for requests. */
+/** The most own hints that are replayed at a time. */
 export const REPLAYS_MAX = 32
 /** The time limit of a replay's read, and of its round. */
 const REPLAY_MS = 2_000
@@ -121,15 +121,15 @@ export class HintedWrites implements HintedPeer {
     const untilMs = () => this.shared.ports.time.refresh() + REPLAY_MS
     const choose = async () => {
       // The read's repair usually does the work, and costs far less than a round.
-      if (await this.isCovered(cell, ConsistencyLevel.QUORUM, untilMs())) return
-      await serial.applyPlain(cell, untilMs(), { ifForgotten: null })
+      const isCovered = await this.isCovered(cell, ConsistencyLevel.QUORUM, untilMs())
+      // A round would fail like the read, and its promise would hold up the key's next writes.
+      if (isCovered === undefined) return ReplicaOutcome.overloaded
+      if (!isCovered) await serial.applyPlain(cell, untilMs(), { ifForgotten: null })
+      return ReplicaOutcome.applied
     }
     this.replays += 1
     return choose()
-      .then<ReplicaOutcome, ReplicaOutcome>(
-        () => ReplicaOutcome.applied,
-        () => ReplicaOutcome.overloaded,
-      )
+      .catch(() => ReplicaOutcome.overloaded)
       .finally(() => {
         this.replays -= 1
       })

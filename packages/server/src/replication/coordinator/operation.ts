@@ -26,6 +26,8 @@ import { WriteCore } from './write-core'
  * choice with the request, and gets that number back as `token`.
  */
 export interface Requester {
+  /** No client waits for the answer, so the read takes no request's place. */
+  readonly isBackground?: boolean
   /** If set, `onFound` also gets the `SerialRecord` that Paxos stores in a cell. */
   readonly readsRecords?: boolean
   /** If set, `onFound` also gets tombstones and expired cells, but not from reads via Paxos. */
@@ -61,6 +63,7 @@ export interface Requester {
  * The requester of background reads. No client waits for them, and they do not count as requests.
  */
 export const BACKGROUND: Requester = Object.freeze({
+  isBackground: true,
   onWritten: () => {},
   onFound: () => {},
   onNotFound: () => {},
