@@ -2,7 +2,8 @@ import { DEFAULT_KEYSPACE } from '@cassiopeia/protocol'
 import { AtomicCalls } from './atomic/atomic-calls'
 import type { DeadlineLimit } from './connection/fixed-deadline'
 import { Session } from './connection/session'
-import type { LineMembership } from './coordination/membership'
+import { JoinWindow } from './coordination/join-window'
+import type { LinePorts } from './coordination/membership'
 import { Caller } from './dispatch/caller'
 import { ANY_NODE } from './dispatch/routing-policy'
 import type { ScanCaller } from './keys/scan'
@@ -27,8 +28,7 @@ export class ClientCore {
   readonly atomic: AtomicCalls
   readonly transactions: TransactionCalls
   readonly leases: ClientLeases
-  /** The locks, semaphores and leaderships that the client holds, in all keyspaces. */
-  readonly held: Set<LineMembership>
+  private readonly joins = new JoinWindow()
 
   /** @throws CassioError CASSIO_CONFIG, which names every wrong option. */
   static create(options: ClientOptions): ClientCore {
@@ -48,8 +48,7 @@ export class ClientCore {
     this.settings = caller.settings
     this.atomic = new AtomicCalls(caller, caller.settings)
     this.transactions = root?.transactions ?? new TransactionCalls(caller, this.atomic, timeoutMs)
-    this.leases = root?.leases.through(caller) ?? new ClientLeases(caller, timeoutMs)
-    this.held = root?.held ?? new Set()
+    this.leases = new ClientLeases(caller, timeoutMs)
   }
 
   /** @param id If given, calls fail once the name belongs to a keyspace with another id. */
@@ -72,9 +71,9 @@ export class ClientCore {
   }
 
   /** What the waiting lines of locks, semaphores and leaderships need from the client. */
-  get linePorts() {
-    const { session, atomic } = this
-    return { ...session.waitPorts, atomic, loginError: () => session.lateLoginError }
+  get linePorts(): LinePorts {
+    const { session, atomic, joins } = this
+    return { ...session.waitPorts, atomic, session, joins }
   }
 }
 

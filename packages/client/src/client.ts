@@ -86,7 +86,7 @@ export class CassioClient extends KeyValueClient {
     const { root } = core
     const { caller, atomic } = root
     caller.tracing?.instrument(this)
-    this.coordination = new Coordination(this, () => core.linePorts, core.held)
+    this.coordination = new Coordination(this, () => core.linePorts)
     this.access = new ClientAccess(caller)
     this.keyspaces = new ClientKeyspaces(caller)
     const viewCallers = () => ({ caller, scans: scanCallerOf(caller), atomic })
@@ -117,13 +117,12 @@ export class CassioClient extends KeyValueClient {
   }
 
   /**
-   * Releases locks and leases, refuses new calls, waits until the calls in flight have settled, and
-   * closes all connections for good. This method never fails, and may be called twice.
+   * Refuses new calls, ends waits with CASSIO_CLOSED, finishes the calls that have begun, releases
+   * locks and leases, and closes all connections for good. Loops over watches and mirrors end. This
+   * method never fails, and may be called twice.
    */
   disconnect(): Promise<void> {
-    const end = () => this.core.session.disconnect()
-    const releases = [this.coordination.releaseAll(), this.core.leases.releaseAll()]
-    return releases.some(Boolean) ? Promise.all(releases).then(end) : end()
+    return this.core.session.disconnect()
   }
 
   /** Calls `disconnect`, for `await using`. */

@@ -308,7 +308,8 @@ export abstract class KeyValueClient {
   /** With `min` or `max`, it returns undefined when the sum would lie outside them. */
   increment(key: Key, by: number, options: IncrementOptions): Promise<number | undefined>
   increment(key: Key, by = 1, options: IncrementOptions = {}): Promise<number | undefined> {
-    return this.core.atomic.increment(key, by, options)
+    const { session, atomic } = this.core
+    return session.calls.run('write', () => atomic.increment(key, by, options))
   }
 
   /**
@@ -343,7 +344,10 @@ export abstract class KeyValueClient {
     change: (value: T | undefined) => unknown,
     options: UpdateOptions = NO_OPTIONS,
   ): Promise<T | undefined> {
-    return this.core.atomic.update(key, change, options)
+    const { session, atomic } = this.core
+    return session.calls.run('write', (call) =>
+      atomic.update(key, call.outside(change, options.timeoutMs), options),
+    )
   }
 
   /**
@@ -368,7 +372,10 @@ export abstract class KeyValueClient {
     body: (transaction: OpenTransaction) => Result | Promise<Result>,
     options: CallOptions = NO_OPTIONS,
   ): Promise<Result> {
-    return this.core.transactions.run(body, options, this.core.caller.keyspaceName)
+    const { session, transactions, caller } = this.core
+    return session.calls.run('write', (call) =>
+      transactions.run(call.outside(body, options?.timeoutMs), options, caller.keyspaceName),
+    )
   }
 
   /**
@@ -632,7 +639,10 @@ export abstract class KeyValueClient {
       deferred: session.deferredWrites,
       laneOf: (item: I) => caller.laneOf(encodeKey(writtenKey(item))),
     }
-    return runAll(all, limits, caller.tracing?.bind(call, all.length) ?? call, order)
+    const traced = caller.tracing?.bind(call, all.length) ?? call
+    const { calls } = session
+    const resumed = (item: I) => calls.resume(() => traced(item))
+    return calls.run(order ? 'write' : 'other', () => runAll(all, limits, resumed, order))
   }
 }
 

@@ -186,7 +186,10 @@ export class AtomicCalls {
     const level = consistency === undefined ? 0 : codeOf(consistency)
     const hash = keyHash(key, 0, key.length)
     try {
-      return await caller.call('serial', params, hash, { timeoutMs, signal }, { level, hold })
+      const call = () =>
+        caller.call<SerialAnswer>('serial', params, hash, { timeoutMs, signal }, { level, hold })
+      // A request with a `hold` belongs to an update or transaction that has begun.
+      return await (hold === undefined ? call() : caller.session.calls.resume(call))
     } catch (error) {
       const explained = explainUnsupported(error, 'atomic operations')
       if (!(explained instanceof CassioError) || explained.applied === 'none') throw explained

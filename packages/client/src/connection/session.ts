@@ -8,6 +8,7 @@ import { Listeners } from '../events'
 import { type ClientPorts, type ClientSettings, completeAddress } from '../options'
 import type { ClusterView } from './cluster-view'
 import { isStillForming, MapRefresher } from './map-refresher'
+import { closedError, OpenCalls } from './open-calls'
 import type { PoolNode } from './pool-node'
 
 /** A link is the set of parts that `connect` builds. After a failed `connect`, it is discarded. */
@@ -17,12 +18,30 @@ interface Link {
   readonly stopWatching: (() => void) | undefined
 }
 
-/** A client's connection to its cluster, from `connect` to `disconnect`. */
+/** A lock, a lease or the like, which its client gives up when it is disconnected. */
+export interface Holding {
+  /** Tells the holder that it is about to be released. Heartbeats continue. */
+  warn(reason: Error): void
+  release(): Promise<void>
+}
+
+/**
+ * A client's connection to its cluster, from `connect` to `disconnect`, which takes these steps:
+ *
+ * 1. Refuse new calls.
+ * 2. End waits, watches and mirrors, and tell holders to stop. Waiters begin to leave their lines.
+ * 3. Finish the calls that have begun. Locks and leases are still held, and protect their writes.
+ * 4. Release locks and leases.
+ * 5. Close the connections, once the last request has ended.
+ */
 export class Session {
   readonly deferredWrites = new DeferredWrites()
   /** The promise of the latest `connect`; undefined if that call failed. */
   connecting: Promise<void> | undefined
   readonly listeners: Listeners
+  readonly calls: OpenCalls
+  /** What the client holds, in all keyspaces. */
+  readonly holdings = new Set<Holding>()
   private link: Link | undefined
   private madePorts: ClientPorts | undefined
   private closing: Promise<void> | undefined
@@ -39,6 +58,7 @@ export class Session {
 
   constructor(private readonly settings: ClientSettings) {
     hideFields(this)
+    this.calls = new OpenCalls(() => this.ports, settings.timeoutMs)
     this.listeners = new Listeners((call) => this.ports.timers.soon(call))
   }
 
@@ -49,7 +69,8 @@ export class Session {
 
   get waitPorts(): WaitPorts {
     const { clock, timers, random } = this.ports
-    return { clock, timers, random, aborts: this.aborts }
+    const { aborts, ending, settings } = this
+    return { clock, timers, random, aborts, ending, timeoutMs: settings.timeoutMs }
   }
 
   /** Whether the client may be logged in as a user, whose permissions can be limited. */
@@ -59,7 +80,7 @@ export class Session {
   }
 
   get isClosed(): boolean {
-    return this.closing !== undefined
+    return this.calls.state !== 'open'
   }
 
   /** Fires when the client is disconnected. */
@@ -117,8 +138,25 @@ export class Session {
   }
 
   disconnect(): Promise<void> {
-    this.closing ??= this.close()
+    if (this.closing !== undefined) return this.closing
+    this.calls.state = 'finishing'
+    // Set first, because the callbacks below may call `disconnect` too.
+    this.closing = Promise.resolve().then(() => this.close(mirrors))
+    const mirrors = [...this.mirrors].map((mirror) => mirror.close())
+    this.aborter.abort()
+    const reason = new Error('the client has been disconnected')
+    for (const holding of [...this.holdings]) holding.warn(reason)
     return this.closing
+  }
+
+  /**
+   * Waits until the writes that have begun so far have ended, and can no longer take effect.
+   * @param askedMs When the lock to be released was asked for. A call whose function has run since
+   *   before then is skipped, because that function may be the holder.
+   */
+  async writesEnded(askedMs: number): Promise<void> {
+    await this.calls.settled((call) => call.kind === 'write' && call.outsideSinceMs > askedMs)
+    await this.link?.dispatcher.order.writesEnded()
   }
 
   /**
@@ -127,7 +165,11 @@ export class Session {
    * @throws CassioError CASSIO_CLOSED after `disconnect`, CASSIO_INVALID before `connect`.
    */
   dispatcher(): Dispatcher {
-    if (this.isClosed) throw closedError()
+    if (this.isClosed) {
+      this.calls.check()
+      // `disconnect` has ended the attempt to connect, so no map will come.
+      if (this.link?.dispatcher.view === undefined) throw closedError()
+    }
     if (this.link !== undefined) return this.link.dispatcher
     if (this.hasFailed) {
       // If this `connect` fails too, the calls that wait for it are rejected with its error.
@@ -207,14 +249,22 @@ export class Session {
     return { dispatcher, maps, stopWatching }
   }
 
-  private async close(): Promise<void> {
-    const mirrors = [...this.mirrors].map((mirror) => mirror.close())
-    this.aborter.abort()
-    const closing = Promise.all([...mirrors, ...this.abandoned, this.link && closeLink(this.link)])
+  private async close(mirrors: readonly Promise<void>[]): Promise<void> {
+    const closing = Promise.all([...mirrors, ...this.abandoned, this.finish()])
     const { onStandstill } = this.link === undefined ? {} : this.ports
     if (onStandstill === undefined) await closing
     else await settledOrStill(closing, onStandstill)
     this.listeners.clear()
+  }
+
+  private async finish(): Promise<void> {
+    const { calls } = this
+    await calls.settled()
+    if (this.holdings.size > 0) await this.link?.dispatcher.order.writesEnded()
+    await Promise.allSettled([...this.holdings].map((holding) => holding.release()))
+    await calls.settled()
+    calls.state = 'closed'
+    if (this.link !== undefined) await closeLink(this.link)
   }
 }
 
@@ -236,8 +286,4 @@ async function settledOrStill(
   })
   await Promise.race([work, still])
   stopWatching()
-}
-
-function closedError(): CassioError {
-  return new CassioError('CASSIO_CLOSED', 'the client has been disconnected')
 }

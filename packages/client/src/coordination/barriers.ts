@@ -1,7 +1,7 @@
-import { asUnknown, type CassioError } from '@cassiopeia/protocol'
+import { asUnknown, CassioError } from '@cassiopeia/protocol'
 import { encodeKey, type Key } from '../keys/keys'
 import { EMPTY, type LockLine } from './line'
-import type { LineMembership } from './membership'
+import type { Entrance, LineMembership } from './membership'
 import type { SharedLine } from './shared-line'
 
 /** Bounds the memory for failed waits. The entries of older ones end with their `ttlMs`. */
@@ -17,41 +17,47 @@ export class Barriers {
 
   async wait(key: Key, member: LineMembership, parties: number): Promise<void> {
     const name = Buffer.from(encodeKey(key))
-    for (const [earlier, itsName] of this.stranded) {
-      if (!itsName.equals(name)) continue
-      await earlier.release()
-      this.stranded.delete(earlier)
-    }
     let joinedRound: number | undefined
     // If the key has expired or was deleted, its round is 0 again, and the caller joins anew.
     const hasPassed = ({ round = 0, entries }: LockLine, id: string) =>
       round > joinedRound! && !entries.some((each) => each.id === id)
+    const entrance: Entrance = {
+      prepare: () => this.removeStranded(name),
+      own: ({ round = 0 }) => {
+        // The round may have counted a join that got no answer. Another join would count twice.
+        if (member.isJoinUnsure && round > joinedRound!) throw unsureError()
+        joinedRound = round
+        return { kind: 'shared', seats: 0 }
+      },
+      isAdmitted: hasPassed,
+      step: (line) => endRound(line, parties),
+    }
     try {
-      await member.enter(
-        ({ round = 0 }) => {
-          joinedRound = round
-          return { kind: 'shared', seats: 0 }
-        },
-        hasPassed,
-        (line) => endRound(line, parties),
-      )
+      await member.enter(entrance)
     } catch (error) {
       // The round may have ended just before the entry could leave. The others have counted it.
-      const isAborted = (error as CassioError).code === 'CASSIO_ABORTED'
       if (member.wasAdmitted(hasPassed)) {
-        if (isAborted) throw asUnknown(error)
+        if ((error as CassioError).code === 'CASSIO_ABORTED') throw asUnknown(error)
         return
       }
-      // They may also have counted an entry whose join got no answer.
-      const isJoinUnsure = isAborted && joinedRound !== undefined && member.fence === 0n
-      if (member.hasLeft) throw isJoinUnsure ? asUnknown(error) : error
+      if (member.hasLeft) throw member.isJoinUnsure ? asUnknown(error) : error
       if (this.stranded.size === STRANDED_MAX) this.stranded.delete([...this.stranded.keys()][0]!)
       this.stranded.set(member, name)
       throw asUnknown(error)
     }
-    // The barrier is passed, so a failed release is ignored: a retry would wait for the next round.
-    await member.release().catch(() => {})
   }
+
+  private async removeStranded(name: Buffer): Promise<void> {
+    for (const [earlier, itsName] of [...this.stranded]) {
+      if (!earlier.hasLeft && itsName.equals(name)) await earlier.leave()
+      if (earlier.hasLeft) this.stranded.delete(earlier)
+    }
+  }
+}
+
+function unsureError(): CassioError {
+  const message = 'a round has ended while the arrival had no answer, and may have counted it'
+  return new CassioError('CASSIO_TIMEOUT', message, { applied: 'unknown', isFinal: true })
 }
 
 async function endRound(line: SharedLine, parties: number): Promise<void> {

@@ -1,7 +1,6 @@
 import type { CallOptions, DeleteOptions, ValueOptions, WriteOptions } from '../call-options'
 import type { Entry, WriteReceipt } from '../dispatch/answers'
 import type { OperationOutcome } from '../dispatch/operation-name'
-import type { ClientListener } from '../events'
 import type { Key } from '../keys/keys'
 
 /** The calls of `CassioClient` on which locks, gates and the like are built. */
@@ -11,6 +10,4 @@ export interface CoordinationClient {
   set(key: Key, value: unknown, options?: WriteOptions): Promise<WriteReceipt>
   del(key: Key, options?: DeleteOptions): Promise<WriteReceipt>
   outcome(operation: string, options?: CallOptions): Promise<OperationOutcome>
-  on(name: 'loginEnded', listener: ClientListener<'loginEnded'>): unknown
-  off(name: 'loginEnded', listener: ClientListener<'loginEnded'>): unknown
 }

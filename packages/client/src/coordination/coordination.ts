@@ -1,5 +1,6 @@
-import { CassioError } from '@cassiopeia/protocol'
+import { asUnknown, type CassioError } from '@cassiopeia/protocol'
 import { ttlOf } from '../call-options'
+import type { OpenCall } from '../connection/open-calls'
 import type { Key } from '../keys/keys'
 import { Barriers } from './barriers'
 import type { CoordinationClient } from './coordination-client'
@@ -13,8 +14,9 @@ import {
   type OwnFields,
   TTL_MS,
 } from './membership'
-import { checkOwnValue } from './shared-value'
+import { checkOwnValue, siblingKey } from './shared-value'
 import { Signals } from './signals'
+import { isOutage, Wait } from './waiting'
 import { Workers } from './workers'
 
 /** Options of `once`. */
@@ -51,8 +53,6 @@ export class Coordination {
   constructor(
     private readonly client: CoordinationClient,
     private readonly ports: () => LinePorts,
-    // The locks and the like that are held now. All keyspaces of a client share this set.
-    private readonly held = new Set<LineMembership>(),
   ) {}
 
   /**
@@ -129,22 +129,64 @@ export class Coordination {
     const { leaseMs, ...others } = options
     const ttlMs = ttlOf(options, true) ?? Number.POSITIVE_INFINITY
     const holdMs = leaseMs ?? Math.max(TTL_MS.min, Math.min(ttlMs, TTL_MS.standard))
-    const find = async () => {
-      const found = await this.client.get(key, { consistency: 'SERIAL' })
+    const ports = this.ports()
+    const { calls } = ports.session
+    const askedMs = ports.clock.monotonicMs()
+    const client = calls.admit(this.client)
+    const find = async (): Promise<Done<Result> | undefined> => {
+      const found = await client.get(key, { consistency: 'SERIAL' })
       return checkOwnValue<Done<Result>>(found, (value) => 'result' in value)
     }
-    const done = await find()
-    if (done !== undefined) return done.result
-    const held = await this.lock(siblingKey(key, ':once'), { ...others, ttlMs: holdMs })
-    try {
-      const doneSince = await find()
-      if (doneSince !== undefined) return doneSince.result
-      const result = await work(held)
-      await this.client.set(key, { result }, { ifAbsent: true, fence: held.fence, ttlMs })
-      return result
-    } finally {
+    const awaitFind = () =>
+      new Wait(ports, options, 'no answer', askedMs).for(async () => ({ done: await find() }))
+    const workAndStore = async (held: Held, call: OpenCall): Promise<Result> => {
+      const done = { result: await call.outside(work)(held) }
+      // A caller that has lost the lock may find another caller's result, or be fenced by it.
+      const store = async (): Promise<Done<Result> | undefined> => {
+        try {
+          const { applied } = await client.set(key, done, {
+            ifAbsent: true,
+            fence: held.fence,
+            ttlMs,
+          })
+          return applied ? done : await find()
+        } catch (error) {
+          if ((error as CassioError).code !== 'CASSIO_FENCED') throw error
+          return (await find()) ?? Promise.reject(error)
+        }
+      }
+      const stored = await store().catch((error) =>
+        isOutage(error) ? undefined : Promise.reject(error),
+      )
+      if (stored !== undefined) return stored.result
+      const again = new Wait(ports, options, 'the result was not stored').for(store)
+      return (await again.catch((error) => Promise.reject(asUnknown(error)))).result
+    }
+    const terms = { ...others, ttlMs: holdMs }
+    for (;;) {
+      const { done } = await awaitFind()
+      if (done !== undefined) return done.result
+      const held = await this.hold(
+        siblingKey(key, ':once'),
+        terms,
+        { kind: 'alone' },
+        isAdmitted,
+        askedMs,
+      )
       // A failed release only delays the next holder, so it does not fail the call.
-      await held.release().catch(() => {})
+      const release = () => held.release().catch(() => {})
+      const since = await awaitFind().catch((error) => {
+        void release()
+        throw error
+      })
+      try {
+        if (since.done !== undefined) return since.done.result
+        // The read may have outlasted an outage, and the lock too.
+        if (!held.signal.aborted)
+          return await calls.run('other', (call) => workAndStore(held, call))
+      } finally {
+        await release()
+      }
     }
   }
 
@@ -193,17 +235,19 @@ export class Coordination {
    * await cooks.drain() // 1
    */
   workers(key: Key): Workers {
-    return new Workers(this.client, key, this.ports(), (member) => this.trackHeld(member))
+    return new Workers(this.client, key, this.ports())
   }
 
   /**
-   * Releases everything that this client holds. `disconnect` calls it.
+   * Releases the locks and the like that this client holds, and tells their holders.
    * @returns undefined when nothing is held.
    */
   releaseAll(): Promise<unknown> | undefined {
-    if (this.held.size === 0) return undefined
+    const held = [...this.ports().session.holdings].filter((each) => each instanceof LineMembership)
+    if (held.length === 0) return undefined
     const reason = new Error('the client has been disconnected')
-    return Promise.all([...this.held].map((member) => member.lose(reason)))
+    for (const member of held) member.warn(reason)
+    return Promise.allSettled(held.map((member) => member.release()))
   }
 
   private async hold(
@@ -211,22 +255,10 @@ export class Coordination {
     options: HoldOptions,
     own: OwnFields,
     isEntered: (line: LockLine, id: string) => boolean,
+    askedMs?: number,
   ): Promise<Held> {
-    const membership = new LineMembership(this.client, key, this.ports(), options)
-    await membership.enter(own, isEntered)
-    this.trackHeld(membership)
-    return membership
+    const member = new LineMembership(this.client, key, this.ports(), options, askedMs)
+    await member.enter({ own, isAdmitted: isEntered })
+    return member
   }
-
-  private trackHeld(member: LineMembership): void {
-    this.held.add(member)
-    member.onReleased = () => this.held.delete(member)
-  }
-}
-
-/** Appends `name` to `key`, for an auxiliary key. */
-function siblingKey(key: Key, name: string): Key {
-  if (typeof key === 'string') return key + name
-  if (key instanceof Uint8Array) return Buffer.concat([key, Buffer.from(name)])
-  throw new CassioError('CASSIO_INVALID', 'a key must be text or bytes')
 }

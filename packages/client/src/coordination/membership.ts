@@ -1,12 +1,13 @@
-import type { Timer } from '@cassiopeia/env'
-import { CassioError, editLine, formatDuration } from '@cassiopeia/protocol'
+import { bindContext, type Timer } from '@cassiopeia/env'
+import { type CassioError, editLine, formatDuration } from '@cassiopeia/protocol'
 import type { AtomicCalls } from '../atomic/atomic-calls'
 import { fenceOf } from '../atomic/conditions'
 import { checkCallback, checkNames } from '../call-options'
-import { retryAfterProcessPause } from '../connection/process-pause'
+import type { Holding, Session } from '../connection/session'
 import { type ClientEvents, notify } from '../events'
-import type { Key } from '../keys/keys'
+import { encodeKey, type Key } from '../keys/keys'
 import type { CoordinationClient } from './coordination-client'
+import type { JoinWindow } from './join-window'
 import {
   DeadEntryDetector,
   EMPTY,
@@ -15,8 +16,9 @@ import {
   type LockLineEntry,
   PollPace,
 } from './line'
+import { LossSignal } from './loss-signal'
 import { SharedLine } from './shared-line'
-import { ABOVE_RATE, pause, pollUntil, type WaitPorts } from './waiting'
+import { isOutage, pause, Wait, type WaitPorts } from './waiting'
 
 /** Options for acquiring a lock or the like. */
 export interface HoldOptions {
@@ -27,14 +29,14 @@ export interface HoldOptions {
   readonly ttlMs?: number | undefined
   /**
    * How many milliseconds to wait for the lock before the call rejects with CASSIO_TIMEOUT. With 0
-   * it does not wait. Default: no limit.
+   * it tries once. Default: no limit, and the wait outlasts outages.
    */
   readonly waitMs?: number | undefined
   /** Ends the wait with CASSIO_ABORTED. */
   readonly signal?: AbortSignal | undefined
   /**
    * Called when the lock is or may be lost, because no node could be reached for `ttlMs`, the login
-   * has ended, or this process was paused.
+   * has ended, this process was paused, or the client is disconnected. Exceptions are ignored.
    */
   readonly onLost?: ((reason: Error) => void) | undefined
   /** Called when the client's login ends. The lock is lost unless a new login comes in time. */
@@ -48,11 +50,11 @@ export interface Held {
    * may make. JSON needs `String(held.fence)`.
    */
   readonly fence: bigint
-  /** Fires when the lock is lost. */
+  /** Fires when the lock is or may be lost. */
   readonly signal: AbortSignal
   /**
-   * Releases the lock. If this fails, call it again, or else the next holder has to wait for
-   * `ttlMs`. May be called twice.
+   * Waits for the writes that the client has begun, and releases the lock. If this fails, the client
+   * keeps trying in the background for `ttlMs`. May be called twice.
    */
   release(): Promise<void>
   /** Calls `release`, for `await using`. */
@@ -61,8 +63,8 @@ export interface Held {
 
 export interface LinePorts extends WaitPorts {
   readonly atomic: Pick<AtomicCalls, 'run' | 'update'>
-  /** The error with which nodes have ended the client's login, if they have. */
-  loginError(): CassioError | undefined
+  readonly session: Session
+  readonly joins: JoinWindow
 }
 
 /** The fields that a program chooses for its entry in a line, which is a lock's queue. */
@@ -70,54 +72,101 @@ export type OwnFields = Pick<LockLineEntry, 'kind' | 'data' | 'seats'>
 /** The entry's fields, or a function that derives them from the line. */
 type Own = OwnFields | ((line: LockLine) => OwnFields)
 
+/** How a member joins its line, and when it has waited enough. */
+export interface Entrance {
+  readonly own: Own
+  isAdmitted(line: LockLine, id: string): boolean
+  /** Runs before each join. */
+  prepare?(): Promise<unknown>
+  /** Runs after each read of the line. */
+  step?(line: SharedLine): Promise<unknown>
+}
+
 const HOLD_NAMES = new Set(['ttlMs', 'waitMs', 'signal', 'onLost', 'onProblem'])
 export const TTL_MS = { min: 1_000, standard: 30_000, max: 3_600_000 }
 /** How many heartbeats are sent within `ttlMs`. */
 const BEATS_PER_TTL = 3
-const POLL_MS = { max: 500 }
+/** The pause before a failed request is repeated. */
+const RETRY_MS = 500
 
 /**
  * This program's entry in a line. A line is the queue that a lock, semaphore or barrier stores
  * under its key; the holders and waiters in it are its members. The entry stays as long as
  * heartbeats are written.
+ *
+ *     waiting ── admitted ──> holding ── released or lost ──> awaiting writes ──> leaving
+ *        └────────────────────────── the wait ends ─────────────────────────────────┘
  */
-export class LineMembership implements Held {
+export class LineMembership implements Held, Holding {
+  /** 0 until a join has succeeded. */
   fence = 0n
-  private readonly controller = new AbortController()
+  /** Whether the last join has failed, but may have taken effect. */
+  isJoinUnsure = false
+  /** Whether `release` was called, or the lock was lost. */
+  isReleased = false
+  /** Whether the entry is known to be out of the line. */
+  hasLeft = false
+  private readonly loss = new LossSignal(() => this.checkTime())
   private readonly line: SharedLine
   private readonly detector = new DeadEntryDetector()
   private readonly pace = new PollPace()
   private readonly id: string
   private readonly ttlMs: number
+  private readonly wait: Wait
+  private readonly onLost: HoldOptions['onLost']
+  private readonly onProblem: HoldOptions['onProblem']
   /** Until this time no other member can have removed this entry as dead. */
   private safeUntilMs = 0
   private beatAtMs = 0
+  private isJoining = false
+  /** Whether the member is admitted, and writes heartbeats by timer. */
+  private isHolding = false
   private timer: Timer | undefined
   private lossTimer: Timer | undefined
-  private leaving: Promise<void> | undefined
-  /** Called once the entry has been removed. */
-  onReleased: (() => void) | undefined
+  private entering: Promise<unknown> | undefined
+  private releasing: Promise<void> | undefined
+  private isLeavingLater = false
 
-  /** @throws RangeError for options outside their limits. */
+  /**
+   * @param askedMs When the caller's wait began.
+   * @throws RangeError for options outside their limits.
+   */
   constructor(
-    private readonly client: CoordinationClient,
-    key: Key,
+    client: CoordinationClient,
+    private readonly key: Key,
     private readonly ports: LinePorts,
-    private readonly options: HoldOptions,
+    options: HoldOptions,
+    private readonly askedMs = ports.clock.monotonicMs(),
   ) {
     this.ttlMs = ttlOf(options)
     checkNames(options, HOLD_NAMES)
     checkCallback('onProblem', options.onProblem)
+    this.onLost = bindContext(options.onLost)
+    this.onProblem = bindContext(options.onProblem)
+    this.wait = new Wait(ports, options, 'not free', askedMs)
+    const { calls } = ports.session
+    const admitted = calls.admit(client)
+    const lineClient: CoordinationClient = {
+      get: (...args) => admitted.get(...args),
+      getEntry: (...args) => admitted.getEntry(...args),
+      set: (...args) => admitted.set(...args),
+      del: (...args) => admitted.del(...args),
+      // A join that has taken effect keeps its place, so its outcome is worth waiting for.
+      // `disconnect` waits for no look-up: it leaves the line whatever the outcome is.
+      outcome: (name) =>
+        this.isJoining ? this.wait.until(() => client.outcome(name)) : client.outcome(name),
+    }
     this.id = Array.from({ length: 4 }, () =>
       Math.floor(ports.random.unit() * 2 ** 32)
         .toString(16)
         .padStart(8, '0'),
     ).join('')
-    this.line = new SharedLine(client, key, ports.atomic, this.id)
+    this.line = new SharedLine(lineClient, key, calls.admit(ports.atomic), this.id)
   }
 
   get signal(): AbortSignal {
-    return this.controller.signal
+    this.checkTime()
+    return this.loss.signal
   }
 
   /** The line's entries when it was last read. */
@@ -127,69 +176,73 @@ export class LineMembership implements Held {
 
   /**
    * Joins the end of the line, and waits until this entry is admitted.
-   * @param step Runs after each read of the line.
-   * @throws CassioError CASSIO_TIMEOUT, CASSIO_ABORTED, or the error of a call, after leaving the
-   * line.
+   * @throws as `Wait.until` does. The member has then left the line, or leaves in the background.
    */
-  async enter(
-    own: Own,
-    isAdmitted: (line: LockLine, id: string) => boolean,
-    step: (line: SharedLine) => Promise<unknown> = async () => {},
-  ): Promise<void> {
-    const { waitMs = Number.POSITIVE_INFINITY, signal } = this.options
-    const untilMs = this.nowMs + waitMs
-    const join = () => retryAfterProcessPause(this.ports, () => this.join(own))
-    const poll = async (read: () => Promise<unknown>): Promise<boolean> =>
-      (await pollUntil(this.ports, untilMs, read)) === ABOVE_RATE
-    try {
-      signal?.throwIfAborted()
-      await join()
-      for (;;) {
-        await poll(() => step(this.line))
-        if (isAdmitted(this.line.latest ?? EMPTY, this.id)) break
-        if (this.nowMs >= untilMs) throw notFree(waitMs)
-        await this.sleep(Math.min(this.pollMs, untilMs - this.nowMs))
-        signal?.throwIfAborted()
-        const isRefused = await poll(() => this.refresh())
-        if (isAdmitted(this.line.latest ?? EMPTY, this.id)) break
-        // The entry is gone if other members removed it while this process was paused. Join again.
-        if (this.own === undefined) await join()
-        else if (this.nowMs >= this.beatAtMs) {
-          await retryAfterProcessPause(this.ports, () => this.beat())
-        }
-        // The user's rate limit refused the poll. Pause, so that other calls get their share.
-        if (isRefused)
-          await this.sleep(
-            Math.min(POLL_MS.max, this.ttlMs / 10, Math.max(0, untilMs - this.nowMs)),
-          )
+  enter(entrance: Entrance): Promise<void> {
+    const { wait } = this
+    const enter = async (): Promise<void> => {
+      const waiting = wait.until(
+        () => this.advance(entrance),
+        (hasFailed) => this.pauseMs(hasFailed),
+      )
+      this.entering = waiting.catch(() => {})
+      try {
+        await waiting
+        wait.check()
+      } catch (error) {
+        await this.leave().catch(() => {})
+        throw error
       }
-      signal?.throwIfAborted()
-    } catch (error) {
-      await this.release().catch(() => {})
-      if (signal?.aborted !== true) throw error
-      const message = 'the wait was aborted by its signal'
-      throw new CassioError('CASSIO_ABORTED', message, {}, { cause: signal.reason })
+      // A barrier admits its members by removing their entries.
+      if (this.own !== undefined) this.hold()
     }
-    if (!this.hasLeft) this.client.on('loginEnded', this.onLoginEnded)
-    this.keepAlive()
+    const { calls, isClosed } = this.ports.session
+    // A call that is refused never joins.
+    this.hasLeft = isClosed
+    return wait.onTime(calls.run('other', enter))
   }
 
   release(): Promise<void> {
-    this.client.off('loginEnded', this.onLoginEnded)
-    this.timer?.cancel()
-    this.lossTimer?.cancel()
-    this.leaving ??= this.line.edit({ leave: this.id }).then(
-      () => this.onReleased?.(),
-      (error) => {
-        this.leaving = undefined
-        throw error
-      },
-    )
-    return this.leaving
+    if (this.hasLeft) return Promise.resolve()
+    const { session } = this.ports
+    this.isReleased = true
+    this.releasing ??= session.calls
+      .finish(async () => {
+        await session.writesEnded(this.askedMs)
+        await this.leave()
+      })
+      .finally(() => {
+        this.releasing = undefined
+      })
+    return this.releasing
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.release()
+  }
+
+  /** Removes the entry now. After an outage this fails, and tries again in the background. */
+  async leave(): Promise<void> {
+    this.stopHolding()
+    // A join that is in flight would add the entry again.
+    await this.entering
+    try {
+      await this.line.edit({ leave: this.id })
+    } catch (error) {
+      if (isOutage(error) && !this.isLeavingLater && !this.ports.ending.aborted) {
+        this.isLeavingLater = true
+        void this.ports.session.calls.finish(() => this.leaveLater())
+      }
+      throw error
+    } finally {
+      this.ports.session.holdings.delete(this)
+    }
+    this.hasLeft = true
+  }
+
+  /** Tells the holder that the lock is lost, or about to be released by `disconnect`. */
+  warn(reason: Error): void {
+    if (!this.isReleased) this.report(reason)
   }
 
   /** Reads the line, and removes dead entries. */
@@ -213,32 +266,69 @@ export class LineMembership implements Held {
     return this.fence > 0n && isAdmitted(this.line.latest ?? EMPTY, this.id)
   }
 
-  get hasLeft(): boolean {
-    return this.leaving !== undefined
-  }
-
   private get nowMs(): number {
     return this.ports.clock.monotonicMs()
   }
 
+  /** Polls once. @returns true if the member is admitted, and its entry is safe from removal. */
+  private async advance({ own, isAdmitted, prepare, step }: Entrance): Promise<true | undefined> {
+    if (this.fence > 0n) {
+      await this.beatIfDue()
+      await this.refresh()
+    }
+    // The entry is gone if other members removed it while this one was paused or cut off.
+    if (this.fence === 0n || (this.own === undefined && !this.wasAdmitted(isAdmitted))) {
+      await prepare?.()
+      this.wait.check()
+      await this.join(own)
+    }
+    await step?.(this.line)
+    if (!this.wasAdmitted(isAdmitted)) return undefined
+    if (this.own === undefined) return true
+    await this.beatIfDue()
+    return (this.wasAdmitted(isAdmitted) && this.nowMs < this.safeUntilMs) || undefined
+  }
+
   /** How long to wait before the next poll: shorter near the front of the line. */
-  private get pollMs(): number {
-    const ms = this.pace.pauseMs(this.line.latest ?? EMPTY, this.id, this.nowMs)
-    return Math.min(ms * (0.5 + this.ports.random.unit()), Math.max(1, this.beatAtMs - this.nowMs))
+  private pauseMs(hasFailed: boolean): number {
+    const usualMs = this.pace.pauseMs(this.line.latest ?? EMPTY, this.id, this.nowMs)
+    const ms = usualMs * (0.5 + this.ports.random.unit())
+    // Pause longer after a refusal, so that a user's other calls get their share of its rate limit.
+    const extraMs = hasFailed ? Math.min(RETRY_MS, this.ttlMs / 10) : 0
+    return Math.min(ms, Math.max(1, this.beatAtMs - this.nowMs)) + extraMs
   }
 
   private async join(own: Own): Promise<void> {
     const { id, ttlMs, line } = this
-    const beganMs = this.nowMs
+    let beganMs = this.nowMs
     const joining = ({ data, ...fields }: OwnFields) => {
       return { join: { id, ...fields, ttlMs, beat: 0, ...(data !== undefined && { data }) } }
     }
-    const stamp =
-      typeof own === 'function'
-        ? (await line.change((now) => editLine(now, joining(own(now ?? EMPTY))))).stamp
-        : await line.edit(joining(own))
-    this.fence = fenceOf(stamp!)
+    this.fence = 0n
+    this.isJoining = true
+    try {
+      const stamp =
+        typeof own === 'function'
+          ? (await line.change((now) => editLine(now, joining(own(now ?? EMPTY))))).stamp
+          : await this.ports.joins.run(encodeKey(this.key), () => {
+              this.wait.check()
+              beganMs = this.nowMs
+              return line.edit(joining(own))
+            })
+      this.fence = fenceOf(stamp!)
+      this.isJoinUnsure = false
+    } catch (error) {
+      this.isJoinUnsure ||= (error as CassioError).applied === 'unknown'
+      throw error
+    } finally {
+      this.isJoining = false
+    }
     this.noteBeat(beganMs)
+    await line.readIfUnsure()
+  }
+
+  private async beatIfDue(): Promise<void> {
+    if (this.nowMs >= this.beatAtMs) await this.beat()
   }
 
   /**
@@ -257,59 +347,80 @@ export class LineMembership implements Held {
     this.beatAtMs = beganMs + this.ttlMs / BEATS_PER_TTL
   }
 
-  /**
-   * Called once the member is admitted. Writes heartbeats from now on, and reports the lock as lost
-   * when they do not get through.
-   */
+  private hold(): void {
+    const { session } = this.ports
+    this.isHolding = true
+    session.holdings.add(this)
+    session.listeners.add('loginEnded', this.onLoginEnded)
+    this.keepAlive()
+  }
+
+  private stopHolding(): void {
+    this.isHolding = false
+    this.ports.session.listeners.remove('loginEnded', this.onLoginEnded)
+    this.timer?.cancel()
+    this.lossTimer?.cancel()
+  }
+
+  /** Sets the timers for the next heartbeat, and for the loss if no heartbeat gets through. */
   private keepAlive(): void {
-    if (this.hasLeft || this.signal.aborted) return
+    if (!this.isHolding) return
     const { timers } = this.ports
     const { nowMs } = this
     this.lossTimer?.cancel()
-    this.lossTimer = timers.after(Math.max(0, this.safeUntilMs - nowMs), () => {
-      const time = formatDuration(this.ttlMs)
-      const silence = new Error(`no node has accepted a sign of life for ${time}`)
-      void this.lose(this.ports.loginError() ?? silence)
-    })
+    this.lossTimer = timers.after(Math.max(0, this.safeUntilMs - nowMs), () => this.expire())
     this.timer = timers.after(Math.max(0, this.beatAtMs - nowMs), () => void this.renew())
   }
 
+  private checkTime(): void {
+    if (this.isHolding && this.nowMs >= this.safeUntilMs) this.expire()
+  }
+
+  private expire(): void {
+    const time = formatDuration(this.ttlMs)
+    const silence = new Error(`no node has accepted a sign of life for ${time}`)
+    this.lose(this.ports.session.lateLoginError ?? silence)
+  }
+
   private readonly onLoginEnded = ({ error }: ClientEvents['loginEnded']): void => {
-    notify(this.options.onProblem, error)
+    notify(this.onProblem, error)
   }
 
   private async renew(): Promise<void> {
     try {
       if (!(await this.beat()))
-        void this.lose(
-          new Error('other members removed the holder because it showed no sign of life'),
-        )
+        this.lose(new Error('other members removed the holder because it showed no sign of life'))
     } catch (error) {
-      if ((error as CassioError).code === 'CASSIO_NO_KEYSPACE') void this.lose(error as Error)
+      if ((error as CassioError).code === 'CASSIO_NO_KEYSPACE') this.lose(error as Error)
       // Try again soon, until the loss timer fires.
-      this.beatAtMs = this.nowMs + POLL_MS.max
+      this.beatAtMs = this.nowMs + RETRY_MS
     }
     this.keepAlive()
   }
 
-  /** Tells the holder that it has lost the lock, and tries to leave the line. */
-  async lose(reason: Error): Promise<void> {
-    if (this.hasLeft) return
-    this.controller.abort(reason)
-    this.options.onLost?.(reason)
-    await this.release().catch(() => {})
+  /** Tells the holder that it has lost the lock, and leaves the line in the background. */
+  private lose(reason: Error): void {
+    if (!this.isHolding) return
+    this.stopHolding()
+    this.report(reason)
+    this.release().catch(() => {})
   }
 
-  private sleep(ms: number): Promise<void> {
-    return pause(this.ports, ms, this.options.signal)
+  private report(reason: Error): void {
+    if (this.loss.hasFired) return
+    this.loss.fire(reason)
+    notify(this.onLost, reason)
   }
-}
 
-function notFree(waitMs: number): CassioError {
-  const message = `not free within ${formatDuration(waitMs)}`
-  return new CassioError('CASSIO_TIMEOUT', message, {
-    advice: 'Wait longer, or continue without it.',
-  })
+  /** Tries to leave until `ttlMs` has passed. By then other members may remove the entry. */
+  private async leaveLater(): Promise<void> {
+    const { ports } = this
+    const untilMs = this.nowMs + this.ttlMs
+    while (!this.hasLeft && !ports.ending.aborted && this.nowMs < untilMs) {
+      await pause(ports, RETRY_MS * (0.5 + ports.random.unit()))
+      if (!this.hasLeft) await this.leave().catch(() => {})
+    }
+  }
 }
 
 function ttlOf({ ttlMs = TTL_MS.standard }: HoldOptions): number {

@@ -44,6 +44,11 @@ export class SharedValue<Value> {
     return this.latest
   }
 
+  /** Reads the value, unless `latest` is known to include this client's writes. */
+  async readIfUnsure(): Promise<void> {
+    if (this.isUnsure) await this.read()
+  }
+
   /**
    * Replaces the value by what `change` returns, and tries again if another client wrote first.
    * @param change Returns its argument to change nothing, or undefined to delete the value.
@@ -87,6 +92,7 @@ export class SharedValue<Value> {
     try {
       return await write()
     } catch (error) {
+      if ((error as CassioError).applied === 'none') throw error
       const wasUnsure = this.isUnsure
       this.isUnsure = true
       const receipt = await this.lookUpOutcome(error as CassioError)
@@ -124,4 +130,11 @@ export function checkOwnValue<Value>(
   throw new CassioError('CASSIO_INVALID', 'the key is used for something else', {
     advice: 'Use a key that nothing else writes to.',
   })
+}
+
+/** Appends `name` to `key`, for an auxiliary key. */
+export function siblingKey(key: Key, name: string): Key {
+  if (typeof key === 'string') return key + name
+  if (key instanceof Uint8Array) return Buffer.concat([key, Buffer.from(name)])
+  throw new CassioError('CASSIO_INVALID', 'a key must be text or bytes')
 }

@@ -3,7 +3,7 @@ import type { Key } from '../keys/keys'
 import type { CoordinationClient } from './coordination-client'
 import type { LinePorts } from './membership'
 import { checkOwnValue } from './shared-value'
-import { WAIT_NAMES, type WaitOptions, waitFor } from './waiting'
+import { WAIT_NAMES, Wait, type WaitOptions } from './waiting'
 
 const NEXT_NAMES = new Set([...WAIT_NAMES, 'after'])
 
@@ -45,7 +45,10 @@ export class Signals {
       const { count } = checkEventValue(latest)
       return { count: count + 1, ...(details !== undefined && { details }) }
     }
-    const next = await this.ports.atomic.update<SignalledEvent>(this.key, change, {}, true)
+    const { session, atomic } = this.ports
+    const next = await session.calls.run('write', () =>
+      atomic.update<SignalledEvent>(this.key, change, {}, true),
+    )
     return next!.count
   }
 
@@ -58,9 +61,10 @@ export class Signals {
   /** Waits until the event has occurred more than `after` times. Default: until it occurs again. */
   async next<Details = unknown>(options: NextOptions = {}): Promise<SignalledEvent<Details>> {
     checkNames(options, NEXT_NAMES)
-    const after = options.after ?? (await this.latest()).count
-    return waitFor(this.ports, options, async () => {
+    let { after } = options
+    return new Wait(this.ports, options).for(async () => {
       const latest = await this.latest<Details>()
+      after ??= latest.count
       return latest.count > after ? latest : undefined
     })
   }

@@ -1,11 +1,12 @@
-import { asUnknown } from '@cassiopeia/protocol'
+import { asUnknown, type CassioError, isMistake } from '@cassiopeia/protocol'
 import { checkNames } from '../call-options'
+import { notify } from '../events'
 import type { Key } from '../keys/keys'
 import type { CoordinationClient } from './coordination-client'
 import { isLine, keptForMs, type LockLine, updateLineEntry } from './line'
 import { type Held, type HoldOptions, LineMembership, type LinePorts } from './membership'
 import { checkOwnValue, SharedValue } from './shared-value'
-import { WAIT_NAMES, type WaitOptions, waitFor } from './waiting'
+import { WAIT_NAMES, Wait, type WaitOptions } from './waiting'
 
 /** One of several programs that do the same work. */
 export interface Worker extends Held {
@@ -32,8 +33,6 @@ export class Workers {
     private readonly client: CoordinationClient,
     private readonly key: Key,
     private readonly ports: LinePorts,
-    // Registers a worker, so that it is released when the client disconnects.
-    private readonly keep: (member: LineMembership) => void,
   ) {}
 
   /**
@@ -42,14 +41,19 @@ export class Workers {
    */
   async join(name?: unknown, options: HoldOptions = {}): Promise<Worker> {
     const member = new LineMembership(this.client, this.key, this.ports, options)
-    await member.enter({ kind: 'shared', data: name }, () => true)
-    this.keep(member)
-    const asked = waitFor(this.ports, {}, async () => {
-      if (member.hasLeft || member.signal.aborted) return true
+    await member.enter({
+      own: { kind: 'shared', data: name },
+      isAdmitted: ({ entries }, id) => entries.some((each) => each.id === id),
+    })
+    const isAsked = async (): Promise<true | undefined> => {
+      if (member.isReleased || member.signal.aborted) return true
       // If no node answers, the worker stays a member, and can still be asked later.
       await member.refresh().catch(() => {})
       return member.own?.isLeaving === true || undefined
-    }).then(() => {})
+    }
+    // The wait fails only at `disconnect`, which also asks the worker to end.
+    const end = (): void => {}
+    const asked = new Wait(this.ports, {}).for(isAsked).then(end, end)
     return Object.assign(member, { asked })
   }
 
@@ -68,20 +72,26 @@ export class Workers {
   async drain({ onLeft, ...options }: DrainOptions = {}): Promise<number> {
     checkNames(options, WAIT_NAMES)
     const line = new SharedValue<LockLine>(this.client, this.key, keptForMs, isLine)
-    const entries = (await line.read())?.entries ?? []
+    const entries = await new Wait(this.ports, options).for(
+      async () => (await line.read())?.entries ?? [],
+    )
     const observer = new LineMembership(this.client, this.key, this.ports, {})
     let endedCount = 0
     for (const { id, data } of entries) {
-      await line
-        .change((now) => now && updateLineEntry(now, id, { isLeaving: true }))
-        .catch((error) => Promise.reject(endedCount > 0 ? asUnknown(error) : error))
-      await waitFor(this.ports, options, async () => {
+      let isAsked = false
+      const askAndPoll = async (): Promise<true | undefined> => {
+        if (!isAsked)
+          await line.change((now) => now && updateLineEntry(now, id, { isLeaving: true }))
+        isAsked = true
         // Also removes a worker that died instead of leaving.
         await observer.refresh()
         return observer.entries.every((each) => each.id !== id) || undefined
-      }).catch((error) => Promise.reject(asUnknown(error)))
+      }
+      await new Wait(this.ports, options).for(askAndPoll).catch((error: CassioError) => {
+        throw endedCount === 0 && !isAsked && isMistake(error.code) ? error : asUnknown(error)
+      })
       endedCount += 1
-      onLeft?.(data, entries.length - endedCount)
+      notify(() => onLeft?.(data, entries.length - endedCount), undefined)
     }
     return endedCount
   }

@@ -71,13 +71,16 @@ export class ClientCql {
     const pages: CqlPage[] = []
     // Nodes end a page early when it is large or slow, so one page may take several requests.
     let { cursor, pageSize: wanted = Number.POSITIVE_INFINITY } = options
-    do {
-      const page = await fetch(cursor, Math.min(wanted, pageRows))
-      pages.push(page)
-      cursor = page.cursor
-      wanted -= page.rows.length
-    } while (cursor !== undefined && wanted > 0)
-    return resultOf(pages)
+    const { calls } = this.caller.session
+    return calls.run('other', async () => {
+      do {
+        const page = await calls.resume(() => fetch(cursor, Math.min(wanted, pageRows)))
+        pages.push(page)
+        cursor = page.cursor
+        wanted -= page.rows.length
+      } while (cursor !== undefined && wanted > 0)
+      return resultOf<Row>(pages)
+    })
   }
 
   /** Iterates over the rows of a read of any size. It holds one page at a time. */
@@ -137,7 +140,9 @@ export class ClientCql {
     return async (cursor, pageSize) => {
       const params: CqlParams = { ...shared, cursor, pageSize }
       try {
-        return await caller.call(method, params, ANY_NODE, { timeoutMs, signal }, routing)
+        return await session.calls.run(isRead ? 'other' : 'write', () =>
+          caller.call<CqlPage>(method, params, ANY_NODE, { timeoutMs, signal }, routing),
+        )
       } catch (error) {
         throw explainUnsupported(error, 'client.cql')
       }

@@ -1,10 +1,12 @@
 import { sleep } from '@cassiopeia/env'
 import type { Decide, FileStore, FoundRecord, ReadScope } from '@cassiopeia/files'
+import type { OpenCalls } from '../connection/open-calls'
 import type { ClientPorts } from '../options'
 import type { KeyCalls } from '../prefixed-client'
 
 export interface FileSession {
   readonly ports: ClientPorts
+  readonly calls: OpenCalls
   /**
    * A value size that all connected nodes accept, at most 1 MiB.
    * @throws CassioError before `connect`.

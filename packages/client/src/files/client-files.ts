@@ -10,6 +10,7 @@ import {
 } from '@cassiopeia/files'
 import { CassioError } from '@cassiopeia/protocol'
 import { checkNames, progressOf, signalOf } from '../call-options'
+import type { OpenCall } from '../connection/open-calls'
 import type { KeyCalls } from '../prefixed-client'
 import { ClientFileStore, type FileSession } from './client-file-store'
 import { type FileStream, streamOf } from './file-stream'
@@ -111,17 +112,31 @@ export class ClientFiles {
     const onProgress = progressOf(options)
     checkTerms({ name, type })
     const id = upload === undefined ? undefined : readUploadId(upload)
-    const store = this.store(signal)
     const parts = new SourceParts(source)
     try {
-      return await this.putParts(parts, { name, type, references, onProgress }, id, store)
+      return await this.whole((store, call) => {
+        store.signal = signal
+        const next = call.outside(() => parts.next())
+        const awaited = { [Symbol.asyncIterator]: () => ({ next }) }
+        return this.putParts(awaited, { name, type, references, onProgress }, id, store)
+      })
     } finally {
       parts.end()
     }
   }
 
+  /** Runs a call that `disconnect` lets finish. */
+  private whole<Result>(
+    body: (store: ClientFileStore, call: OpenCall) => Promise<Result>,
+  ): Promise<Result> {
+    const session = this.session()
+    const { calls } = session
+    const store = new ClientFileStore(calls.admit(this.client), calls.admit(session))
+    return calls.run('other', (call) => body(store, call))
+  }
+
   private async putParts(
-    parts: SourceParts,
+    parts: AsyncIterable<Buffer>,
     { name, type, references, onProgress }: PutSettings,
     id: Buffer | undefined,
     store: ClientFileStore,
@@ -186,7 +201,7 @@ export class ClientFiles {
 
   /** The properties of a file; undefined when there is no such file. */
   async info(key: string): Promise<FileInfo | undefined> {
-    const file = await new Files(this.store()).find(readFileName(key))
+    const file = await this.whole((store) => new Files(store).find(readFileName(key)))
     return file && infoOf(file)
   }
 
@@ -195,7 +210,8 @@ export class ClientFiles {
    * @returns how many uploads are left; undefined when there is no such file.
    */
   delete(key: string): Promise<number | undefined> {
-    return new Files(this.store()).remove(readFileName(key))
+    const name = readFileName(key)
+    return this.whole((store) => new Files(store).remove(name))
   }
 
   /**
@@ -256,7 +272,7 @@ async function abandonUpload(
  * The parts of a source. The first part is requested immediately, before any other work: a stream
  * that fails before it has a listener would end the process.
  */
-class SourceParts implements AsyncIterable<Buffer> {
+class SourceParts {
   private readonly parts: AsyncGenerator<Buffer, void>
   private first: Promise<IteratorResult<Buffer, void>> | undefined
 
@@ -266,14 +282,10 @@ class SourceParts implements AsyncIterable<Buffer> {
     this.first.catch(() => {})
   }
 
-  [Symbol.asyncIterator](): AsyncIterator<Buffer, void> {
-    return {
-      next: () => {
-        const { first } = this
-        this.first = undefined
-        return first ?? this.parts.next()
-      },
-    }
+  next(): Promise<IteratorResult<Buffer, void>> {
+    const { first } = this
+    this.first = undefined
+    return first ?? this.parts.next()
   }
 
   /** Closes the source if it has not ended. Does not wait for a source that hangs. */

@@ -14,14 +14,22 @@ import { beginScan, readKey } from './scan'
 import { tombstoneCell } from './values'
 
 /** Scans for the keys that begin with `prefix`, which may be empty, and deletes each. */
-export async function deleteByPrefix(
+export function deleteByPrefix(
+  core: ClientCore,
+  prefix: Buffer,
+  options: DeletePrefixOptions,
+): Promise<DeletionReport> {
+  return core.session.calls.run('write', () => scanAndDelete(core, prefix, options))
+}
+
+async function scanAndDelete(
   core: ClientCore,
   prefix: Buffer,
   options: DeletePrefixOptions,
 ): Promise<DeletionReport> {
   checkNames(options, OptionNames.deletePrefix)
   const onProgress = progressOf(options)
-  const caller = core.caller.pinned()
+  const caller = core.session.calls.admit(core.caller.pinned())
   const terms = { ttlMs: undefined, stamp: undefined }
   const remove = (key: Buffer) => caller.write(key, tombstoneCell(key, terms), calls)
   const del = caller.tracing?.bind(remove) ?? remove
@@ -36,7 +44,10 @@ export async function deleteByPrefix(
   const keysOf = (prefix: Buffer) =>
     beginScan(scanCallerOf(caller), { ...calls, prefix }, true, keyOf)
   if (core.session.mayBeUser) {
-    const whoami = new ClientAccess(caller.root).whoami({ timeoutMs, signal })
+    const whoami = new ClientAccess(core.session.calls.admit(caller.root)).whoami({
+      timeoutMs,
+      signal,
+    })
     await checkDeletable(whoami, prefix, keysOf, id)
   }
   return deleteKeys(keysOf(prefix), core.windowSize, del, onProgress)

@@ -1,5 +1,7 @@
-import { LEASE_TTL_MS, type LeasesAnswer, leaseNameFault } from '@cassiopeia/protocol'
+import { bindContext } from '@cassiopeia/env'
+import { asUnknown, LEASE_TTL_MS, type LeasesAnswer, leaseNameFault } from '@cassiopeia/protocol'
 import { type CallOptions, checkCallback, checkNames } from '../call-options'
+import { closedError } from '../connection/open-calls'
 import type { Caller } from '../dispatch/caller'
 import { ANY_NODE } from '../dispatch/routing-policy'
 import { explainUnsupported } from '../failures'
@@ -19,25 +21,19 @@ const NO_PREFIX: LeaseScope = { namePrefix: '', wholeKey: (key) => key }
 const TAKE_NAMES = new Set(['ttlMs', 'onLost', 'retake', 'onRetaken', 'onProblem'])
 const LIST_NAMES = new Set(['prefix', 'timeoutMs', 'signal'])
 
-/** Takes and lists leases, and tracks the leases that one client holds. */
+/** Takes and lists the leases of one keyspace. */
 export class ClientLeases {
   constructor(
     private readonly caller: Caller,
     private readonly timeoutMs: number,
-    /** The leases that are held now. All keyspaces of a client share this set. */
-    private readonly held = new Set<HeldLease | RetakingLease>(),
   ) {}
 
-  /** Returns an instance for another keyspace. `releaseAll` on either releases all leases. */
-  through(caller: Caller): ClientLeases {
-    return new ClientLeases(caller, this.timeoutMs, this.held)
-  }
-
   async take(publicName: string, options: LeaseOptions, scope = NO_PREFIX): Promise<Lease> {
-    const { caller, held, timeoutMs } = this
+    const { caller, timeoutMs } = this
+    const { calls, holdings } = caller.session
     checkNames(options, TAKE_NAMES)
     const { min, max, standard } = LEASE_TTL_MS
-    const { ttlMs = standard, onLost, retake } = options
+    const { ttlMs = standard, retake } = options
     const name = scope.namePrefix + publicName
     const fault = leaseNameFault(publicName) ?? leaseNameFault(name)
     if (fault !== undefined) throw new TypeError(fault)
@@ -45,6 +41,11 @@ export class ClientLeases {
       throw new RangeError(`ttlMs must be a whole number from ${min} to ${max}`)
     }
     checkCallbacks(options)
+    const callbacks = {
+      onLost: bindContext(options.onLost),
+      onProblem: bindContext(options.onProblem),
+      onRetaken: bindContext(options.onRetaken),
+    }
     // Programs without leases do not load this code.
     const loaded = require('./lease-sessions') as typeof import('./lease-sessions')
     const sessions = new loaded.LeaseSessions(caller, {
@@ -53,16 +54,20 @@ export class ClientLeases {
       ttlMs,
       timeoutMs,
       wholeKey: scope.wholeKey,
-      onLost: retake ? undefined : onLost,
-      onProblem: options.onProblem,
-      onOver: (session) => void held.delete(session),
+      onLost: retake ? undefined : callbacks.onLost,
+      onProblem: callbacks.onProblem,
+      onOver: (session) => void holdings.delete(session),
     })
-    const first = await sessions.take()
-    const lease = retake ? this.retaking(first, sessions, options, scope) : first
-    held.add(lease)
-    // The client was disconnected meanwhile. End the lease, or its timers keep the process alive.
-    if (caller.session.isClosed) lease.abandon(disconnected()).catch(() => {})
-    return lease
+    return calls.run('other', async () => {
+      const first = await sessions.take()
+      if (caller.session.isClosed) {
+        await first.release().catch(() => {})
+        throw asUnknown(closedError())
+      }
+      const lease = retake ? this.retaking(first, sessions, callbacks, scope) : first
+      holdings.add(lease)
+      return lease
+    })
   }
 
   async list(options: LeaseListOptions, { namePrefix } = NO_PREFIX): Promise<LeaseInfo[]> {
@@ -81,12 +86,6 @@ export class ClientLeases {
     }
   }
 
-  /** Releases all leases before the client disconnects. @returns undefined if it has none. */
-  releaseAll(): Promise<unknown> | undefined {
-    if (this.held.size === 0) return undefined
-    return Promise.allSettled([...this.held].map((lease) => lease.abandon(disconnected())))
-  }
-
   private retaking(
     first: HeldLease,
     sessions: LeaseSessions,
@@ -97,10 +96,11 @@ export class ClientLeases {
     const prefixBytes = encodeKey(scope.wholeKey('k')).length - 1
     const lease: RetakingLease = new loaded.RetakingLease(first, options, {
       ports: this.caller.session.ports,
+      calls: this.caller.session.calls,
       retake: (lost) => sessions.retake(lost),
       isReplaced: (write) => sessions.isReplaced(write),
       publicKey: (key) => key.toString('utf8', prefixBytes),
-      onOver: () => void this.held.delete(lease),
+      onOver: () => void this.caller.session.holdings.delete(lease),
     })
     return lease
   }
@@ -120,8 +120,4 @@ function checkCallbacks(options: LeaseOptions): void {
   for (const name of ['onLost', 'onRetaken', 'onProblem'] as const)
     checkCallback(name, options[name])
   if (options.onRetaken && !retake) throw new TypeError('onRetaken needs the option retake: true')
-}
-
-function disconnected(): Error {
-  return new Error('the client has been disconnected')
 }

@@ -5,6 +5,7 @@ import {
   type LeaseWriteParams,
 } from '@cassiopeia/protocol'
 import { storedForm } from '../atomic/atomic-calls'
+import { LossSignal } from '../coordination/loss-signal'
 import type { Caller } from '../dispatch/caller'
 import { ANY_NODE } from '../dispatch/routing-policy'
 import { type ClientEvents, notify } from '../events'
@@ -46,7 +47,7 @@ export class HeldLease implements Lease {
   readonly fence: bigint
   readonly ttlMs: number
   private readonly session: LeaseSessionParams
-  private readonly controller = new AbortController()
+  private readonly loss = new LossSignal(() => this.heartbeats.check())
   private readonly heartbeats: LeaseHeartbeats
   private readonly writes: LeaseWrites
   /** Why the lease takes no more writes. */
@@ -77,7 +78,7 @@ export class HeldLease implements Lease {
 
   get signal(): AbortSignal {
     this.heartbeats.check()
-    return this.controller.signal
+    return this.loss.signal
   }
 
   set(key: Key, value: unknown): Promise<void> {
@@ -92,8 +93,10 @@ export class HeldLease implements Lease {
     await this.write([this.deleteOf(key)])
   }
 
-  write(writes: readonly LeaseWrite[]): Promise<void> {
-    return this.writes.add(writes)
+  async write(writes: readonly LeaseWrite[]): Promise<void> {
+    const { session } = this.caller
+    if (session.isClosed) throw fenced(this.endReason ?? 'the client has been disconnected')
+    await session.calls.run('write', () => this.writes.add(writes))
   }
 
   /** Encodes the arguments of `setMany`. @throws as `client.set` does for them. */
@@ -111,7 +114,7 @@ export class HeldLease implements Lease {
 
   release(): Promise<void> {
     this.end('the lease was released')
-    this.releasing ??= this.sendRelease()
+    this.releasing ??= this.caller.session.calls.finish(() => this.sendRelease())
     return this.releasing
   }
 
@@ -119,18 +122,18 @@ export class HeldLease implements Lease {
     return this.release()
   }
 
-  /** Ends the lease because its client is being disconnected. */
-  abandon(reason: Error): Promise<void> {
-    this.lose(reason)
-    return this.release()
+  /** Tells the holder that the lease is lost, or about to be released by `disconnect`. */
+  warn(reason: Error): void {
+    if (this.loss.hasFired) return
+    this.loss.fire(reason)
+    notify(this.settings.onLost, reason)
   }
 
-  /** Tells the holder that the lease is lost or may be lost. */
+  /** Ends a lease that is lost or may be lost. */
   lose(reason: Error): void {
     if (this.endReason !== undefined) return
     this.end(reason.message)
-    this.controller.abort(reason)
-    notify(this.settings.onLost, reason)
+    this.warn(reason)
   }
 
   private readonly onLoginEnded = ({ error }: ClientEvents['loginEnded']): void => {
@@ -156,9 +159,7 @@ export class HeldLease implements Lease {
 
   private async send(call: Pick<LeaseWriteParams, 'writes' | 'forget'>): Promise<LeaseWriteAnswer> {
     this.heartbeats.check()
-    if (this.endReason !== undefined) {
-      throw new CassioError('CASSIO_FENCED', this.endReason, { advice: 'Take the lease again.' })
-    }
+    if (this.endReason !== undefined) throw fenced(this.endReason)
     const times = 1 + Math.floor(call.writes.length / WRITES_PER_TIMEOUT)
     const timeoutMs = Math.min(this.settings.timeoutMs * times, TIMEOUT_MS_MAX)
     const { firstFence } = this.settings
@@ -174,4 +175,8 @@ export class HeldLease implements Lease {
   private keyBytes(key: Key): Buffer {
     return Buffer.from(encodeKey(this.settings.wholeKey(key)))
   }
+}
+
+function fenced(why: string): CassioError {
+  return new CassioError('CASSIO_FENCED', why, { advice: 'Take the lease again.' })
 }

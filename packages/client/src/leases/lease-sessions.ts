@@ -1,8 +1,9 @@
 import {
   asUnknown,
-  type CassioError,
+  CassioError,
   FeatureLevel,
   featureLevelOf,
+  formatDuration,
   keyHash,
   LEASE_HOLDER_DIGITS,
   type LeasesAnswer,
@@ -42,7 +43,7 @@ export class LeaseSessions {
   /** @throws CassioError CASSIO_LOCKED if this is not the first session, and the name is held. */
   async take(): Promise<HeldLease> {
     const { settings, firstFence } = this
-    const caller = this.caller.pinned()
+    const caller = this.caller.session.calls.admit(this.caller.pinned())
     const { clock } = caller.session.ports
     let takenMs = clock.monotonicMs()
     let fence = await this.sendTake(caller)
@@ -53,6 +54,10 @@ export class LeaseSessions {
       if (clock.monotonicMs() - takenMs <= settings.ttlMs * share) break
       takenMs = clock.monotonicMs()
       fence = await this.sendTake(caller).catch((error) => Promise.reject(asUnknown(error)))
+    }
+    if (clock.monotonicMs() - takenMs >= settings.ttlMs) {
+      const message = `taking the lease took longer than its ttlMs, ${formatDuration(settings.ttlMs)}`
+      throw new CassioError('CASSIO_TIMEOUT', message, { applied: 'unknown' })
     }
     this.firstFence ??= fence
     this.isTakePending = false

@@ -1,5 +1,6 @@
 import { jitteredBackoffMs, Sleeper } from '@cassiopeia/env'
 import { asUnknown, CassioError } from '@cassiopeia/protocol'
+import type { OpenCalls } from '../connection/open-calls'
 import { notify } from '../events'
 import type { Key } from '../keys/keys'
 import type { ClientPorts } from '../options'
@@ -10,6 +11,7 @@ import { allWritten, isRefusedForOne, type LeaseWrite } from './lease-writes'
 
 export interface RetakingOwner {
   readonly ports: Pick<ClientPorts, 'timers' | 'random'>
+  readonly calls: OpenCalls
   /**
    * Takes the lease's name again, and returns a new session (a period of holding the name).
    * @throws CassioError CASSIO_LOCKED while another program holds the name.
@@ -19,7 +21,7 @@ export interface RetakingOwner {
   isReplaced(write: LeaseWrite): Promise<boolean> | undefined
   /** Removes the prefix of a `PrefixedClient`. */
   publicKey(key: Buffer): string
-  /** Called when the lease is released, or its client is disconnected. */
+  /** Called when `disconnect` has nothing left to release. */
   onOver(): void
 }
 
@@ -86,25 +88,27 @@ export class RetakingLease implements Lease {
 
   async release(): Promise<void> {
     this.stop()
+    this.owner.onOver()
+    const { rewriting } = this
     // Wait for the rewrite: a release deletes only the keys that its session has written.
-    if (this.rewriting !== undefined) await this.rewriting
-    await this.session.release()
+    if (rewriting === undefined) await this.session.release()
+    else await this.owner.calls.finish(() => rewriting.then(() => this.session.release()))
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.release()
   }
 
-  /** Ends the lease because its client is being disconnected. */
-  abandon(reason: Error): Promise<void> {
+  /** Called by `disconnect`. A lease that is lost is not released, and so keeps its keys. */
+  warn(reason: Error): void {
     this.stop()
-    return this.signal.aborted ? Promise.resolve() : this.session.abandon(reason)
+    if (this.signal.aborted) this.owner.onOver()
+    else this.session.warn(reason)
   }
 
   private stop(): void {
     this.isOver = true
     this.sleeper.wake()
-    this.owner.onOver()
   }
 
   private adopt(session: HeldLease): void {
@@ -163,7 +167,8 @@ export class RetakingLease implements Lease {
     for (let round = 0; !this.isOver && !this.isWhole(); round += 1) {
       await this.sleeper.sleep(this.pauseMs(round))
       try {
-        if (!this.isOver && this.signal.aborted) await this.retake()
+        if (!this.isOver && this.signal.aborted)
+          await this.owner.calls.run('other', () => this.retake())
         if (!this.isOver) await this.rewrite()
       } catch (error) {
         this.report(error as CassioError)

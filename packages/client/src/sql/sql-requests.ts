@@ -57,25 +57,38 @@ export class SqlRequests {
   }
 
   /** Tries nodes until one answers. A write is repeated only if it certainly had no effect. */
-  async ask<Head>(
+  ask<Head>(
     method: SqlMethod,
     params: object,
     options: CallOptions & SqlTerms,
   ): Promise<{ head: Head; rows: unknown[][] }> {
+    const isWrite = method === 'sql-write' || method === 'sql-apply-schema'
+    return this.caller.session.calls.run(isWrite ? 'write' : 'other', () =>
+      this.askNodes<Head>(method, params, options, isWrite),
+    )
+  }
+
+  private async askNodes<Head>(
+    method: SqlMethod,
+    params: object,
+    options: CallOptions & SqlTerms,
+    isWrite: boolean,
+  ): Promise<{ head: Head; rows: unknown[][] }> {
     const { session } = this.caller
     const { clock, timers } = session.ports
-    const isWrite = method === 'sql-write' || method === 'sql-apply-schema'
     const signal = signalOf(options)
     const untilMs = clock.monotonicMs() + this.timeoutOf(options)
     const withoutSql = new Set<PoolNode>()
     for (;;) {
       if (signal?.aborted) throw abortedError('none', signal)
-      const node = await this.choose(isWrite)
+      const node = await session.calls.resume(() => this.choose(isWrite))
       const connection = node?.connection
       try {
         const timeoutMs = Math.max(1, Math.ceil(untilMs - clock.monotonicMs()))
         const terms = { ...options, timeoutMs }
-        const packed = await this.call<PackedSql>(node, method, params, terms, isWrite)
+        const packed = await session.calls.resume(() =>
+          this.call<PackedSql>(node, method, params, terms, isWrite),
+        )
         const answer = unpackSql<Head & { readonly seen?: string }>(packed)
         if (answer.head.seen) this.writes.set(answer.head.seen, node!)
         return answer

@@ -115,9 +115,13 @@ export class ClientSql {
     checkNames(options, BATCH_NAMES)
     const statement = statementOf(sql, params)
     const { onProgress, ...terms } = options
-    const schema = await this.requests.ask<SqlSchemaAnswer>('sql-schema', {}, terms)
     const { writeInBatches } = require('./write-in-batches') as typeof import('./write-in-batches')
-    return writeInBatches(statement, schema.head, (each) => this.write(each, terms), onProgress)
+    const { calls } = this.requests.caller.session
+    return calls.run('write', async () => {
+      const schema = await this.requests.ask<SqlSchemaAnswer>('sql-schema', {}, terms)
+      const sql = calls.admit<ClientSql>(this)
+      return writeInBatches(statement, schema.head, (each) => sql.write(each, terms), onProgress)
+    })
   }
 
   /**

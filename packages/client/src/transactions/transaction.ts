@@ -39,13 +39,14 @@ export class TransactionCalls {
     const [timeoutMs, signal] = [timeoutOf(options, this.timeoutMs), signalOf(options)]
     this.groups ??= this.open()
     const { session } = this.caller
+    const dispatcher = () => session.calls.resume(() => session.dispatcher())
     const { clock } = session.ports
     const endMs = clock.monotonicMs() + timeoutMs
     const leftMs = () => Math.max(1, Math.ceil(endMs - clock.monotonicMs()))
     for (let limitMs = timeoutMs; ; limitMs = leftMs()) {
-      const scope = new TransactionScope(() => session.dispatcher().view)
+      const scope = new TransactionScope(() => dispatcher().view)
       const scoped = bindContext((whole: Transaction) => body(scope.open(whole, keyspace)))
-      const claims = new KeyClaims(() => session.dispatcher().order, clock)
+      const claims = new KeyClaims(() => dispatcher().order, clock)
       try {
         return await this.groups.run((draft) => claims.run(scoped, draft), limitMs, signal)
       } catch (error) {
@@ -74,7 +75,7 @@ export class TransactionCalls {
         const { found, stamp } = await this.atomic.find(key, { ...options, hold: CLAIMED })
         return { stamp: stamp!, stored: found }
       },
-      commit: (params, options) => this.commit(params, options),
+      commit: (params, options) => session.calls.resume(() => this.commit(params, options)),
       backOff: (attempt) => this.atomic.backOff(attempt),
     })
   }

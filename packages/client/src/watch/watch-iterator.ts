@@ -1,5 +1,9 @@
 import { bindContext } from '@cassiopeia/env'
-import { parseWatchConsistency, type WatchConsistency } from '@cassiopeia/protocol'
+import {
+  type CassioError,
+  parseWatchConsistency,
+  type WatchConsistency,
+} from '@cassiopeia/protocol'
 import { type CallOptions, checkCallback, signalOf, timeoutOf } from '../call-options'
 import type { Caller } from '../dispatch/caller'
 import { type AnyAnswer, WatchRequests, type WatchSettings } from './watch-requests'
@@ -34,6 +38,8 @@ export abstract class WatchIterator<Event> implements AsyncIterableIterator<Even
   /** The request in flight. */
   private polling: Promise<void> | undefined
   private isOver = false
+  /** Whether the watch was made before `disconnect`, which then ends it without an error. */
+  private readonly wasOpen: boolean
 
   /** @internal */
   constructor(
@@ -51,6 +57,7 @@ export abstract class WatchIterator<Event> implements AsyncIterableIterator<Even
     const level = parseWatchConsistency(`${consistency}`)
     const timeoutMs = timeoutOf(options, TIMEOUT_MS_DEFAULT)
     const { aborts, ending } = caller.session
+    this.wasOpen = !ending.aborted
     for (const signal of [signalOf(options), ending]) {
       if (signal === undefined || this.aborter.signal.aborted) continue
       const end = () => this.aborter.abort(signal.reason)
@@ -92,7 +99,7 @@ export abstract class WatchIterator<Event> implements AsyncIterableIterator<Even
   }
 
   /**
-   * Waits for the next event.
+   * Waits for the next event. The iteration ends when the client is disconnected.
    * @throws CassioError when no node has answered for `timeoutMs`, or when the signal fires;
    *   CASSIO_UNAUTHORIZED when the login has ended.
    */
@@ -109,6 +116,12 @@ export abstract class WatchIterator<Event> implements AsyncIterableIterator<Even
         if (this.isOver) continue
         this.isOver = true
         this.aborter.abort()
+        if (
+          this.wasOpen &&
+          (error as CassioError).code === 'CASSIO_CLOSED' &&
+          this.caller.session.isClosed
+        )
+          continue
         throw error
       } finally {
         // Another pending `next` may have begun the next poll already.

@@ -214,6 +214,19 @@ export class KeyOrder {
     this.review(lane)
   }
 
+  /** Resolves when the writes that have entered so far have ended, with all their attempts. */
+  writesEnded(): Promise<unknown> {
+    const ids = new Set(this.lanes.keys())
+    for (const lone of this.slots) if (lone !== undefined) ids.add(lone.laneId)
+    return Promise.all(
+      [...ids].map((id) => {
+        const hold = this.hold(id, undefined)
+        hold.isOpen = false
+        return hold.granted.then(hold.release)
+      }),
+    )
+  }
+
   close(): void {
     this.alarm.close()
   }

@@ -289,7 +289,7 @@ describe('watch', () => {
       const other = await Told.of(cluster, client)
       await cluster.run(client.disconnect())
       await cluster.advance(10)
-      expect(other.error).toMatchObject({ code: 'CASSIO_CLOSED' })
+      expect(other.error).toBeUndefined()
     })
   })
 
