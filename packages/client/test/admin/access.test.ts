@@ -73,8 +73,8 @@ describe('client: access', () => {
     const error = await world.failure(call(client))
     expect(error).toMatchObject({ code: 'CASSIO_FORBIDDEN', applied: 'none' })
     await world.simulation.advance(5_000)
-    // After a failure, a lock looks whether it has to leave the line.
-    expect(asked.length).toBe(name === 'lock' ? 2 : 1)
+    // After a failure, a watch tells its node that it has ended.
+    expect(asked.length).toBe(name === 'watch' ? 2 : 1)
   })
 
   it('wrong arguments: nothing is sent', async () => {

@@ -10,7 +10,7 @@ test.each([
   [[600, 600], 2, false],
   [[1_100, 1_100], 3, false],
   [[1_100, 1_100, 1_100, 1_100, 1_100], 4, true],
-])('leases: takes last %j ms: %i are sent; lost: %s', async (delaysMs, takes, isLost) => {
+])('leases: takes last %j ms: %i are sent; fails: %s', async (delaysMs, takes, fails) => {
   await withCluster({ nodes: 1, seed: 1 }, async (cluster) => {
     const client = await connect(cluster, 'program', { timeoutMs: 20_000 })
     const { notify } = LeaseStore.prototype
@@ -22,10 +22,15 @@ test.each([
       await cluster.simulation.sleep(delaysMs[count++] ?? 0)
       return notify.call(this, deadlineMs)
     })
-    const lease = await cluster.run(client.lease('a', { ttlMs: TTL_MS }))
+    const taking = cluster.run(client.lease('a', { ttlMs: TTL_MS }))
+    if (fails) {
+      await expect(taking).rejects.toMatchObject({ code: 'CASSIO_TIMEOUT', applied: 'unknown' })
+    } else {
+      const lease = await taking
+      await cluster.advance(3 * TTL_MS)
+      expect(lease.signal.aborted).toBe(false)
+    }
     expect(count).toBe(takes)
-    await cluster.advance(3 * TTL_MS)
-    expect(lease.signal.aborted).toBe(isLost)
   })
 })
 
