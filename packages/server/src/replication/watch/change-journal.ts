@@ -71,7 +71,8 @@ export const JOURNAL_CELL_BYTES_MAX: number = 64 * 1024
 const LIFE_MS = 60_000
 /** A long poll is held for at most this long. */
 export const WAIT_MS_MAX = 10_000
-const RECORDERS_MAX = 10_000
+/** At a replication factor of 3, each node's 4,096 watches of keys need 12,288 on every node. */
+const RECORDERS_MAX = 16_384
 /** Filter names may total this many times `bytesMax`. Memory holds about 3 copies of each name. */
 const NAMES_FACTOR = 2
 /**

@@ -1,4 +1,4 @@
-import { Sleeper, type Timer, tuningOf } from '@cassiopeia/env'
+import { ConcurrencyLimit, Sleeper, type Timer, tuningOf } from '@cassiopeia/env'
 import {
   CassioError,
   ChangeMark,
@@ -36,6 +36,13 @@ import { Backlogs, type WatchBatch, Watcher } from './watcher'
 
 /** Limits the feeds of a node. A *feed* may poll all members for changes of the watched keys. */
 const FEEDS_MAX = 4_096
+/**
+ * At most this many watches of clients begin at a time. Thousands at once would keep the event loop
+ * from other calls, and their feeds from starting in time.
+ */
+const STARTS_MAX = 64
+/** The others wait, in this number and for this long. The SDK waits for 5 s or more. */
+const WAITING_STARTS = Object.freeze({ countMax: 2 * FEEDS_MAX, msMax: 4_000 })
 const WAIT_MS_MAX = 30_000
 /** At this interval, feeds of the same keys are checked for whether they can be merged. */
 const MERGE_MS = 1_000
@@ -106,6 +113,8 @@ export class Watches {
   private readonly sessions = new Map<string, Session>()
   /** The sessions that wait for their feed to start, by id. */
   private readonly beginning = new Map<string, Pick<Session, 'login'>>()
+  private readonly starts = new ConcurrencyLimit(STARTS_MAX)
+  private startCount = 0
   readonly backlogs: Backlogs
   readonly budget: WatchBudget<Watcher>
   private readonly answerBytesMax: number
@@ -314,19 +323,7 @@ export class Watches {
     this.sessions.get(id)?.watcher.close()
     this.sessions.delete(id)
     const from = cursor === undefined ? undefined : decodeCursor(cursor)
-    const attempt = { login }
-    this.beginning.set(id, attempt)
-    let watcher: Watcher
-    try {
-      watcher = await this.open(filter, { from, level })
-      // The watch has ended meanwhile, or a later call has begun it again.
-      if (this.beginning.get(id) !== attempt) {
-        watcher.close()
-        throw endedError()
-      }
-    } finally {
-      if (this.beginning.get(id) === attempt) this.beginning.delete(id)
-    }
+    const watcher = await this.openInTurn(id, login, () => this.open(filter, { from, level }))
     const last = this.answerOf(watcher.take(this.answerBytesMax), 1, params)
     const askedMs = this.ports.nowMs()
     const rest = new Sleeper(this.ports.timers)
@@ -342,6 +339,33 @@ export class Watches {
     })
     this.arm()
     return this.dated(last, watcher, beganMs)
+  }
+
+  /** Opens the watcher of a session once fewer than `STARTS_MAX` others are being opened. */
+  private async openInTurn(
+    id: string,
+    login: Login,
+    open: () => Promise<Watcher>,
+  ): Promise<Watcher> {
+    if (this.startCount >= WAITING_STARTS.countMax) throw crowdedError()
+    const untilMs = this.ports.nowMs() + WAITING_STARTS.msMax
+    const attempt = { login }
+    // False if the watch has ended meanwhile, or a later call has begun it again.
+    const isWanted = () => this.beginning.get(id) === attempt
+    this.beginning.set(id, attempt)
+    this.startCount += 1
+    try {
+      const watcher = await this.starts.run(async () => {
+        if (this.ports.nowMs() > untilMs) throw crowdedError()
+        return isWanted() ? open() : undefined
+      })
+      if (watcher !== undefined && isWanted()) return watcher
+      watcher?.close()
+      throw endedError()
+    } finally {
+      this.startCount -= 1
+      if (isWanted()) this.beginning.delete(id)
+    }
   }
 
   private kept(answer: WatchAnswer, watcher: Watcher): WatchAnswer | undefined {
@@ -499,6 +523,10 @@ export function parseWatchParams<Filter>(
     (place === undefined || typeof place === 'string')
   if (!isValid) throw malformed()
   return { ...(params as WatchParams), filter: parse(filter) }
+}
+
+function crowdedError(): CassioError {
+  return new CassioError('CASSIO_OVERLOADED', 'too many watches are beginning through this node')
 }
 
 function endedError(): CassioError {
