@@ -33,6 +33,7 @@ const BENCHMARKS = {
   indexes: { about: "CQL indexes beside Cassandra's SAI, and under steady overwrites" },
   'large-node': { about: 'a node with 20 GB: its start, memory, cold reads and repair' },
   'light-load': { about: '100 and 1,000 calls a second beside etcd or Cassandra, and each pause' },
+  locks: { about: 'handovers of one lock with 1, 10 and 1,000 callers, beside etcd' },
   'many-nodes': { about: 'founding, idle traffic and failure detection of up to 200 nodes' },
   members: { about: 'adding and replacing a node under load' },
   overload: { about: 'twice and ten times the load that three nodes can take' },
