@@ -9,22 +9,27 @@ import {
   ValueKind,
 } from '@cassiopeia/protocol'
 
+interface Known {
+  readonly value: StoredValue
+  readonly line: LockLine | null
+}
+
 /**
  * Converts between a lock's line and its stored value. A line of thousands takes a millisecond
- * each way. So the latest line is remembered, and a Paxos round encodes only its last edit.
+ * each way. So the latest lines are remembered, and a Paxos round encodes only its last edit.
  */
 export class LineCodec {
-  private latest: { readonly value: StoredValue; readonly line: LockLine | null } | undefined
+  private encoded: Known | undefined
+  /** Polls still find this version while a round writes the next. */
+  private stored: Known | undefined
 
   /** @returns null if the key is used for something else. */
   decode(value: StoredValue): LockLine | null {
-    const known = this.latest?.value
-    if (known !== value && (known?.kind !== value.kind || !known.bytes.equals(value.bytes))) {
-      const line = decoded(value.kind, value.bytes) as Partial<LockLine>
-      const isLine = Array.isArray(line.entries) && line.entries.every(isEntry)
-      this.latest = { value, line: isLine ? (line as LockLine) : null }
-    }
-    return this.latest!.line
+    if (this.encoded?.value === value) return this.encoded.line
+    this.stored = [this.stored, this.encoded].find(
+      (known) => known?.value.kind === value.kind && known.value.bytes.equals(value.bytes),
+    ) ?? { value, line: parseLine(value) }
+    return this.stored.line
   }
 
   /** Returns a value whose bytes are made when they are first needed. */
@@ -38,7 +43,7 @@ export class LineCodec {
         return bytes
       },
     }
-    this.latest = { value, line }
+    this.encoded = { value, line }
     return value
   }
 }
@@ -60,6 +65,11 @@ export function parseEdit(encoded: Buffer): LineEdit {
   if (typeof beat === 'string') return { beat }
   if (typeof leave === 'string') return { leave }
   throw new CassioError('CASSIO_INVALID', "the change of a lock's line is malformed")
+}
+
+function parseLine({ kind, bytes }: StoredValue): LockLine | null {
+  const line = decoded(kind, bytes) as Partial<LockLine>
+  return Array.isArray(line.entries) && line.entries.every(isEntry) ? (line as LockLine) : null
 }
 
 function isEntry(given: unknown): given is LockLineEntry {

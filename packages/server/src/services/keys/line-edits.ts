@@ -71,7 +71,7 @@ const ENTRY_GROWTH_BYTES = 64
 const FENCE = /^[0-9a-f]{16}$/
 
 export class LineEdits {
-  private readonly codec = new LineCodec()
+  readonly codec = new LineCodec()
   private readonly joins = new LineJoins()
   private readonly sweeper: LineSweeper
   /** As the latest edit has left it. A round runs its operations without a break. */

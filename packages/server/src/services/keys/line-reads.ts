@@ -2,7 +2,7 @@ import { encodeValue, excerptFor, KeyMap, NO_STAMP, type SerialAnswer } from '@c
 import type { KeyState } from '../../replication/paxos/operations/advance'
 import { found } from '../../replication/paxos/operations/commands'
 import type { SerialService } from '../../replication/paxos/serial-service'
-import { LineCodec } from './line-codec'
+import type { LineCodec } from './line-codec'
 
 interface SharedRead {
   /** The latest deadline of its callers. */
@@ -12,16 +12,18 @@ interface SharedRead {
 }
 
 /**
- * Answers the polls of a lock's waiters, at a cost that hardly grows with the line. Each waiter gets
- * an excerpt. Polls that arrive during a read of the key share the next read, so each of them sees
- * all changes that were made before it arrived.
+ * Answers the polls of a lock's waiters, at a cost that hardly grows with the line. Each waiter
+ * gets an excerpt. Polls that arrive during a read of the key share the next read, so each of them
+ * sees all changes that were made before it arrived.
  */
 export class LineReads {
   /** By key: the latest read that has not ended. */
   private readonly reads = new KeyMap<SharedRead>()
-  private readonly codec = new LineCodec()
 
-  constructor(private readonly serial: Pick<SerialService, 'read'>) {}
+  constructor(
+    private readonly serial: Pick<SerialService, 'read'>,
+    private readonly codec: LineCodec,
+  ) {}
 
   /** @throws CassioError as `SerialService.read`. */
   async read(key: Buffer, member: string, deadlineMs: number): Promise<SerialAnswer> {
