@@ -582,7 +582,9 @@ export class Dispatcher implements PoolOwner, OrderOwner {
   /** The edits of a lock's line do not take turns among nodes, so that they arrive in order. */
   private nodeForLine(replicas: readonly PoolNode[], operation: Operation, nowMs: number) {
     if (operation.isWrite || commandOf(operation.body)?.do !== 'line') return undefined
-    return replicas.find((node) => isFirstRate(node, operation, nowMs) && !isSlow(node, replicas))
+    return replicas.find(
+      (node) => isFirstRate(node, operation, nowMs, Infinity) && !isSlow(node, replicas),
+    )
   }
 
   /**

@@ -120,7 +120,8 @@ export function isFirstRate<T extends Routable>(
   node: T,
   request: RoutableRequest<T>,
   nowMs: number,
+  inFlightMax = PREFERRED_IN_FLIGHT_MAX,
 ): boolean {
-  if (!node.isReady || node.inFlight >= PREFERRED_IN_FLIGHT_MAX) return false
+  if (!node.isReady || node.inFlight >= inFlightMax) return false
   return node.canBuffer(request.bytes) && rank(node, request, nowMs) === 0
 }
