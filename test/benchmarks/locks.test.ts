@@ -1,9 +1,8 @@
 import { execFileSync } from 'node:child_process'
-import { deepTest } from '../tiers'
 
 const TIMEOUT_MS = 120_000
 
-deepTest(
+test(
   'benchmarks: locks, small: it has figures for each number of callers, and none fails',
   () => {
     const args = [require.resolve('../../bench/requests/locks'), '--small']
