@@ -1,12 +1,24 @@
-import type { KeyedRandom } from '@cassiopeia/env'
+import type { ClientOptions } from '@cassiopeia/client'
+import type { KeyedRandom, SimProcess } from '@cassiopeia/env'
 import type { SimulatedCluster } from '@cassiopeia/server'
 import { leaderOf } from '../../../packages/server/test/services/leases/support'
 import type { Fault } from './history'
-import type { Program } from './program'
+
+/** A program as faults see it. The world of coordination has other programs than this one. */
+export interface Victim {
+  readonly index: number
+  readonly process: SimProcess
+  readonly place?: Pick<ClientOptions, 'datacenter'>
+  isHasty?: boolean
+  kill(): void
+  restart(): void
+  stop(): void
+  resume(): void
+}
 
 export interface Stage {
   readonly cluster: SimulatedCluster
-  readonly programs: readonly Program[]
+  readonly programs: readonly Victim[]
   readonly random: KeyedRandom
   /** The home of the leases, if there are datacenters. */
   readonly home: readonly string[]
@@ -60,7 +72,7 @@ function ofNodes(harm: NodeHarm, count: number): (stage: Stage) => Harm {
   }
 }
 
-function ofProgram(harm: (program: Program, stage: Stage) => Harm['end']): (stage: Stage) => Harm {
+function ofProgram(harm: (program: Victim, stage: Stage) => Harm['end']): (stage: Stage) => Harm {
   return (stage) => {
     const program = stage.programs[stage.random.below(stage.programs.length)]!
     return { reach: program.index, end: harm(program, stage) }
@@ -104,7 +116,7 @@ export const FAULTS = {
   }),
   'cut a datacenter off': ({ cluster, programs, random, home }) => {
     cluster.cutDatacenter('west', (['both', 'in', 'out'] as const)[random.below(3)])
-    const outside = programs.filter(({ place }) => !home.includes(place.datacenter!))
+    const outside = programs.filter(({ place }) => !home.includes(place!.datacenter!))
     // Neither half of a home with two datacenters has a majority.
     const reach = home.length > 1 ? 'outage' : outside.map(({ index }) => index)
     return { reach, end: () => cluster.heal() }
@@ -123,6 +135,24 @@ export const FAULTS = {
 } satisfies Record<string, (stage: Stage) => Harm>
 
 export type FaultName = keyof typeof FAULTS
+
+/** Begins a fault, and ends it after `lastsMs`. Then all nodes run again. */
+export async function inflict(
+  stage: Stage,
+  what: string,
+  begin: (stage: Stage) => Harm,
+  lastsMs: number,
+): Promise<Fault> {
+  const { cluster } = stage
+  const fromMs = cluster.simulation.nowMs
+  const { reach, end } = begin(stage)
+  await cluster.simulation.sleep(lastsMs)
+  await end()
+  // A node may have stopped by itself.
+  const stopped = nodesOf(cluster).filter((index) => !cluster.isRunning(index))
+  await Promise.all(stopped.map((index) => cluster.restart(index)))
+  return { what, reach, fromMs, toMs: cluster.simulation.nowMs }
+}
 
 function nodesOf(cluster: SimulatedCluster): number[] {
   return cluster.contactPoints.map((_, index) => index)

@@ -11,7 +11,7 @@ import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
 import type { NodeContext } from '../../../packages/server/src/services/keys/node-context'
 import { LeaseCalls } from '../../../packages/server/src/services/leases/lease-calls'
 import { OUTLIVES_MS_MAX } from './checkers'
-import { FAULTS, type FaultName, type Stage } from './faults'
+import { FAULTS, type FaultName, inflict, type Stage } from './faults'
 import { emptyKey, type History, ownKey } from './history'
 import { replace } from './planted-bugs'
 import { Program, SLOW_PREFIX } from './program'
@@ -102,14 +102,7 @@ async function play(cluster: SimulatedCluster, plan: Plan, history: History): Pr
     }
   })()
   const harm = async (what: FaultName, lastsMs: number) => {
-    const fromMs = simulation.nowMs
-    const { reach, end } = FAULTS[what](stage)
-    await simulation.sleep(lastsMs)
-    await end()
-    // A node may have stopped by itself.
-    const stopped = [...contactPoints.keys()].filter((index) => !cluster.isRunning(index))
-    await Promise.all(stopped.map((index) => cluster.restart(index)))
-    history.faults.push({ what, reach, fromMs, toMs: simulation.nowMs })
+    history.faults.push(await inflict(stage, what, FAULTS[what], lastsMs))
   }
   await simulation.sleep(3_000)
   for (const [what, lastsMs, calmMs] of plan.faults) {
