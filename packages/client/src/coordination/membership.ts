@@ -86,6 +86,11 @@ const HOLD_NAMES = new Set(['ttlMs', 'waitMs', 'signal', 'onLost', 'onProblem'])
 export const TTL_MS = { min: 1_000, standard: 30_000, max: 3_600_000 }
 /** How many heartbeats are sent within `ttlMs`. */
 const BEATS_PER_TTL = 3
+/**
+ * Each join of a member counts its heartbeats from this much higher. Other members remove an entry
+ * whose id and `beat` they have seen for `ttlMs`, so a new entry must not repeat an earlier `beat`.
+ */
+const BEATS_PER_JOIN = 2 ** 32
 /** The pause before a failed request is repeated. */
 const RETRY_MS = 500
 
@@ -118,6 +123,7 @@ export class LineMembership implements Held, Holding {
   /** Until this time no other member can have removed this entry as dead. */
   private safeUntilMs = 0
   private beatAtMs = 0
+  private joins = 0
   private isJoining = false
   /** Whether the member is admitted, and writes heartbeats by timer. */
   private isHolding = false
@@ -301,8 +307,10 @@ export class LineMembership implements Held, Holding {
   private async join(own: Own): Promise<void> {
     const { id, ttlMs, line } = this
     let beganMs = this.nowMs
+    const beat = this.joins * BEATS_PER_JOIN
+    this.joins += 1
     const joining = ({ data, ...fields }: OwnFields) => {
-      return { join: { id, ...fields, ttlMs, beat: 0, ...(data !== undefined && { data }) } }
+      return { join: { id, ...fields, ttlMs, beat, ...(data !== undefined && { data }) } }
     }
     this.fence = 0n
     this.isJoining = true

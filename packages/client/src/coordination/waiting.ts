@@ -161,9 +161,10 @@ export class Wait {
   }
 }
 
-/** Whether a request has failed for a reason that passes by itself, such as an absent majority. */
+/** Whether a request has failed for a reason that passes: an absent majority, or full disks. */
 export function isOutage(error: unknown): error is CassioError {
-  return error instanceof CassioError && mayPass(error.code) && !error.isFinal
+  if (!(error instanceof CassioError)) return false
+  return error.code === 'CASSIO_DISK_FULL' || (mayPass(error.code) && !error.isFinal)
 }
 
 /** Resolves after this time, when the signal fires, or when the client is disconnected. */

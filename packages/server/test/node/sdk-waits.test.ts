@@ -1,6 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
+import type { LockLine } from '@cassiopeia/protocol'
 import { withPrograms } from './sdk-programs'
-import { failure } from './support'
+import { connectClient, failure } from './support'
 
 test.each(['before', 'during'])('waits: begun %s an outage, without a limit: outlast it', (when) =>
   withPrograms(async ({ cluster, one, two, sleep, cutOff }) => {
@@ -130,4 +131,44 @@ test("lock and lease: onLost runs in its caller's async context", () =>
     await user.run('other', () => one.disconnect())
     user.disable()
     expect(seen).toEqual(['ann', 'bo', 'cy'])
+  }))
+
+test('lock: a waiter is removed and joins again: one that missed this does not remove it', () =>
+  withPrograms(async ({ cluster, one, two, sleep, stall }) => {
+    const three = await connectClient(cluster, { name: 'three' })
+    const machine = cluster.simulation.processes.find(({ name }) => name === 'two')!
+    const held = await three.coordination.lock('lock')
+    const removed = one.coordination.lock('lock', { ttlMs: 3_000 })
+    await sleep(100)
+    const observer = two.coordination.lock('lock', { waitMs: 8_000 }).catch(() => {})
+    await sleep(100)
+    // `two` has seen the entry before its first heartbeat, and next sees the new entry.
+    machine.pause()
+    await stall(4_000)
+    await sleep(100)
+    const entries = async () =>
+      (await three.get<LockLine>('lock'))!.entries.map(({ fence }) => fence)
+    const before = await entries()
+    machine.resume()
+    await sleep(500)
+    expect(await entries()).toEqual(before)
+    await Promise.all([held.release(), observer.then((got) => got?.release())])
+    await (await removed).release()
+    await three.disconnect()
+  }))
+
+test('waits: the disk is full for a time: those without a limit outlast that', () =>
+  withPrograms(async ({ cluster, one, two, sleep }) => {
+    const { faults } = cluster.machine(0).disk
+    faults.quotaBytes = 0
+    const fill = async (): Promise<string> =>
+      two.set('ballast', Buffer.alloc(500_000)).then(fill, ({ code }) => code)
+    expect(await fill()).toBe('CASSIO_DISK_FULL')
+    const tried = await failure(one.coordination.lock('lock', { waitMs: 0 }))
+    expect(tried.code).toBe('CASSIO_DISK_FULL')
+    const standby = one.coordination.lead('leader', 'one')
+    await Promise.race([standby, sleep(3_000)])
+    faults.clear()
+    await standby
+    expect(await two.coordination.leader('leader')).toBe('one')
   }))
