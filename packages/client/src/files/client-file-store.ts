@@ -23,7 +23,7 @@ export class ClientFileStore implements FileStore {
 
   constructor(
     private readonly client: KeyCalls,
-    private readonly session: FileSession,
+    private readonly session: Omit<FileSession, 'calls'>,
   ) {}
 
   get valueBytesMax(): number {
