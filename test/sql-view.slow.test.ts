@@ -34,7 +34,7 @@ test('sql: a view in the process: reads, writes and follows; answers while it is
     expect(view.query('SELECT state FROM apps')).toEqual([{ state: 'off!' }])
     expect(view.staleMs).toBeGreaterThan(25_000)
     await client.disconnect()
-    await expect(events.next()).rejects.toMatchObject({ code: 'CASSIO_CLOSED' })
+    expect(await events.next()).toMatchObject({ done: true })
     expect(() => view.query('SELECT 1')).toThrow('closed')
   }, 600_000)
 })

@@ -60,8 +60,7 @@ export class SqlFeed implements SubscriptionOwner {
     const { session } = requests.caller
     this.sleeper = new Sleeper(session.ports.timers)
     session.ending.addEventListener('abort', () => {
-      const error = new CassioError('CASSIO_CLOSED', 'the client has been disconnected')
-      for (const query of [...this.queries.keys()]) query.end(error)
+      for (const query of [...this.queries.keys()]) query.close()
     })
   }
 

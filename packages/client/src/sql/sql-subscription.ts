@@ -38,7 +38,8 @@ export type SqlSubscriptionEvent<Row = SqlRow> =
 
 /**
  * A query and the changes of its result. It has one reader; a slow reader gets only each row's
- * latest values. It ends when it is closed, the user loses permission, or the query fails.
+ * latest values. It ends at `close` or `disconnect`, and with an error when the user loses
+ * permission or the query fails.
  */
 export interface SqlSubscription<Row = SqlRow>
   extends AsyncIterableIterator<SqlSubscriptionEvent<Row>> {

@@ -149,7 +149,7 @@ export class SqlView {
     return this.engine.write({ ...options, statements, tables: this.tables })
   }
 
-  /** Follows a query like `client.sql.subscribe`. Ends with an error when the view is closed. */
+  /** Follows a query like `client.sql.subscribe`. Closing the view ends it with an error. */
   subscribe<Row = SqlRow>(
     sql: string,
     params?: SqlParameters,
@@ -158,9 +158,12 @@ export class SqlView {
     checkNames(options, CALL_OPTION_NAMES)
     const statement = statementOf(sql, params)
     let held: Promise<{ close(): void } | undefined> | undefined
+    const { session } = this.callers.caller
     const add = (live: LiveQuery<unknown>) => {
       held = this.engine
-        .subscribe({ ...options, ...statement, tables: this.tables }, (event) => pass(event, live))
+        .subscribe({ ...options, ...statement, tables: this.tables }, (event) =>
+          session.isClosed ? live.close() : pass(event, live),
+        )
         .catch((error: Error) => void live.end(error))
     }
     const remove = () => void held?.then((subscription) => subscription?.close())

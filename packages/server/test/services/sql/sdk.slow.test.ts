@@ -203,7 +203,7 @@ describe('sql: through the SDK', () => {
       expect(readers[299]!.rows).toEqual([{ id: 299 }])
       expect(wrong.error).toMatchObject({ code: 'CASSIO_INVALID' })
       await cluster.run(client.disconnect())
-      expect(readers[0]!.error).toMatchObject({ code: 'CASSIO_CLOSED' })
+      expect(readers[0]!.error).toBeUndefined()
     }))
 
   deepTest(
