@@ -5,12 +5,23 @@ import type { ClientPorts } from '../options'
 /** The release of a lock waits for a 'write'. `disconnect` waits for calls of both kinds. */
 export type CallKind = 'write' | 'other'
 
+/** How long a release waits for writes that may be queued behind a function that needs the lock. */
+const RELEASE_PATIENCE_MS = 250
+
+/** Which lock was asked for, and when. */
+export interface LockRequest {
+  readonly name: string
+  readonly askedMs: number
+}
+
 type Ports = Pick<ClientPorts, 'clock' | 'timers'>
 
 /** A call that may make further requests, such as `setMany` or `update`. */
 export class OpenCall {
   /** Since when the call awaits the application's code; otherwise infinite. */
   outsideSinceMs = Number.POSITIVE_INFINITY
+  /** Set if the call waits for a lock or the like. */
+  awaitedLock: LockRequest | undefined
   private outsideCount = 0
   private readonly onEnd = new Set<() => void>()
 
@@ -31,10 +42,11 @@ export class OpenCall {
   ): (...args: Args) => Result {
     if (timeoutMs > this.patienceMs) this.patienceMs = timeoutMs
     return (...args) => {
+      const beganMs = this.ports.clock.monotonicMs()
       const result = run(...args)
       if (typeof (result as PromiseLike<unknown> | undefined)?.then !== 'function') return result
       this.outsideCount += 1
-      this.outsideSinceMs = this.ports.clock.monotonicMs()
+      this.outsideSinceMs = beganMs
       return Promise.resolve(result).finally(() => {
         this.outsideCount -= 1
         if (this.outsideCount === 0) this.outsideSinceMs = Number.POSITIVE_INFINITY
@@ -127,9 +139,43 @@ export class OpenCalls {
     return new Proxy(target, { get })
   }
 
-  /** Waits for the calls that are open now, and that `isAwaited` selects. */
-  settled(isAwaited: (call: OpenCall) => boolean = () => true): Promise<unknown> {
-    return Promise.all([...this.calls].filter(isAwaited).map((call) => call.settled()))
+  /** Waits for the calls that are open now. */
+  settled(): Promise<unknown> {
+    return Promise.all([...this.calls].map((call) => call.settled()))
+  }
+
+  /**
+   * Waits for the writes that are open now, before `lock` is released. A function that was running
+   * when this client asked for that lock may hold it or wait for it, so its call is skipped. Other
+   * writes may be queued behind such a function, so the wait ends if it keeps running.
+   * @param sent Waits for single requests, with or without the keys that transactions have read.
+   */
+  async writesEnded(
+    lock: LockRequest,
+    sent: (skipsClaimed: boolean) => Promise<unknown> | undefined,
+  ): Promise<void> {
+    const writes = (): OpenCall[] => [...this.calls].filter(({ kind }) => kind === 'write')
+    const lockers = (): OpenCall[] => {
+      let { askedMs } = lock
+      for (const { awaitedLock } of this.calls)
+        if (awaitedLock?.name === lock.name) askedMs = Math.max(askedMs, awaitedLock.askedMs)
+      return writes().filter((call) => call.outsideSinceMs <= askedMs)
+    }
+    let timer: Timer | undefined
+    const heldUp = new Promise<true>((resolve) => {
+      const watch = (): void => {
+        const check = (): void => (lockers().length > 0 ? resolve(true) : watch())
+        timer = this.ports().timers.after(RELEASE_PATIENCE_MS, check)
+      }
+      watch()
+    })
+    const skipped = new Set(lockers())
+    const ended = Promise.all(writes().map((call) => skipped.has(call) || call.settled()))
+    const isHeldUp =
+      (await Promise.race([heldUp, ended])) === true ||
+      (await Promise.race([heldUp, sent(lockers().length > 0)])) === true
+    timer?.cancel()
+    if (isHeldUp) await sent(true)
   }
 }
 

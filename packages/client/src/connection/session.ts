@@ -8,7 +8,7 @@ import { Listeners } from '../events'
 import { type ClientPorts, type ClientSettings, completeAddress } from '../options'
 import type { ClusterView } from './cluster-view'
 import { isStillForming, MapRefresher } from './map-refresher'
-import { closedError, OpenCalls } from './open-calls'
+import { closedError, type LockRequest, OpenCalls } from './open-calls'
 import type { PoolNode } from './pool-node'
 
 /** A link is the set of parts that `connect` builds. After a failed `connect`, it is discarded. */
@@ -149,14 +149,9 @@ export class Session {
     return this.closing
   }
 
-  /**
-   * Waits until the writes that have begun so far have ended, and can no longer take effect.
-   * @param askedMs When the lock to be released was asked for. A call whose function has run since
-   *   before then is skipped, because that function may be the holder.
-   */
-  async writesEnded(askedMs: number): Promise<void> {
-    await this.calls.settled((call) => call.kind === 'write' && call.outsideSinceMs > askedMs)
-    await this.link?.dispatcher.order.writesEnded()
+  /** Waits until the writes that have begun so far have ended, and can no longer take effect. */
+  writesEnded(lock: LockRequest): Promise<void> {
+    return this.calls.writesEnded(lock, (skips) => this.link?.dispatcher.order.writesEnded(skips))
   }
 
   /**
@@ -260,7 +255,7 @@ export class Session {
   private async finish(): Promise<void> {
     const { calls } = this
     await calls.settled()
-    if (this.holdings.size > 0) await this.link?.dispatcher.order.writesEnded()
+    if (this.holdings.size > 0) await this.link?.dispatcher.order.writesEnded(true)
     await Promise.allSettled([...this.holdings].map((holding) => holding.release()))
     await calls.settled()
     calls.state = 'closed'

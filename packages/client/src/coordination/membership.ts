@@ -3,6 +3,7 @@ import { type CassioError, editLine, formatDuration } from '@cassiopeia/protocol
 import type { AtomicCalls } from '../atomic/atomic-calls'
 import { fenceOf } from '../atomic/conditions'
 import { checkCallback, checkNames } from '../call-options'
+import type { LockRequest, OpenCall } from '../connection/open-calls'
 import type { Holding, Session } from '../connection/session'
 import { type ClientEvents, notify } from '../events'
 import { encodeKey, type Key } from '../keys/keys'
@@ -186,7 +187,8 @@ export class LineMembership implements Held, Holding {
    */
   enter(entrance: Entrance): Promise<void> {
     const { wait } = this
-    const enter = async (): Promise<void> => {
+    const enter = async (call: OpenCall): Promise<void> => {
+      call.awaitedLock = this.request
       const waiting = wait.until(
         () => this.advance(entrance),
         (hasFailed) => this.pauseMs(hasFailed),
@@ -214,7 +216,7 @@ export class LineMembership implements Held, Holding {
     this.isReleased = true
     this.releasing ??= session.calls
       .finish(async () => {
-        await session.writesEnded(this.askedMs)
+        await session.writesEnded(this.request)
         await this.leave()
       })
       .finally(() => {
@@ -270,6 +272,10 @@ export class LineMembership implements Held, Holding {
   /** Whether this member has joined, and was admitted when the line was last read. */
   wasAdmitted(isAdmitted: (line: LockLine, id: string) => boolean): boolean {
     return this.fence > 0n && isAdmitted(this.line.latest ?? EMPTY, this.id)
+  }
+
+  private get request(): LockRequest {
+    return { name: encodeKey(this.key).toString('latin1'), askedMs: this.askedMs }
   }
 
   private get nowMs(): number {

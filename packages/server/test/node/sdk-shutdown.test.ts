@@ -53,6 +53,46 @@ test("lock: taken and released inside an update's function: does not wait for th
     expect(await timeOf(updating)).toBeLessThan(500)
   }))
 
+test.each([
+  ['update', 'abc'],
+  ['update', 'aaa'],
+  ['transaction', 'abc'],
+  ['transaction', 'aaa'],
+])('lock: functions of %s on the keys %s contend for it: none is stuck', (how, keys) =>
+  withPrograms(async ({ one, sleep, timeOf }) => {
+    const work = async (): Promise<number> => {
+      const held = await one.coordination.lock('lock')
+      await sleep(50)
+      await held.release()
+      return 1
+    }
+    const calls = Promise.all(
+      [...keys].map(async (key, i) => {
+        await sleep(20 * i)
+        if (how === 'update') await one.update(key, work)
+        else await one.transaction(async (t) => t.set(key, [await t.get(key), await work()]))
+      }),
+    )
+    expect(await timeOf(calls)).toBeLessThan(1_500)
+    await calls
+  }),
+)
+
+test('lock: a write is queued behind a transaction that holds it: the release is not stuck', () =>
+  withPrograms(async ({ one, sleep, timeOf }) => {
+    const calls = Promise.all([
+      one.transaction(async (t) => {
+        await t.get('a')
+        const held = await one.coordination.lock('lock')
+        await sleep(100)
+        await held.release()
+      }),
+      sleep(50).then(() => one.setMany([['a', 1]])),
+    ])
+    expect(await timeOf(calls)).toBeLessThan(1_000)
+    await calls
+  }))
+
 test("disconnect: an update's function never returns: ends after timeoutMs", () =>
   withPrograms(async ({ one, two, sleep, timeOf }) => {
     await one.coordination.lock('lock')
