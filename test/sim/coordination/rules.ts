@@ -127,6 +127,8 @@ const PROGRESS = {
     history.calls
       .filter((call) => isOneOf(WAITS, call) && hasFailed(call) && !hasOwnCause(call))
       .filter((call) => call.waitMs === undefined || !isDisturbed(history, call))
+      // A barrier does not record whom it has counted, so such a caller can neither pass nor wait.
+      .filter((call) => !(call.message?.includes('may have counted') && isDisturbed(history, call)))
       // After its work, `once` is a write like others.
       .filter((call) => !(hasWorked(history, call) && isDisturbed(history, call)))
       .map(show),
@@ -151,7 +153,8 @@ const PROGRESS = {
         const { beganMs, waitMs = NEVER, abortedMs, client } = call
         const dueMs =
           PROMPT_MS +
-          (isDisturbed(history, call)
+          // Callers of a barrier compete for their arrival, which may take many requests.
+          (isDisturbed(history, call) || call.kind === 'barrier'
             ? Math.min(
                 beganMs + waitMs + OVERRUN_MS[waitMs === 0 ? 'try' : 'limit'],
                 abortedMs,

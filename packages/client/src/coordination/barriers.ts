@@ -1,8 +1,9 @@
-import { asUnknown, CassioError } from '@cassiopeia/protocol'
+import { asUnknown, type CassioError } from '@cassiopeia/protocol'
 import { encodeKey, type Key } from '../keys/keys'
 import { EMPTY, type LockLine } from './line'
 import type { Entrance, LineMembership } from './membership'
 import type { SharedLine } from './shared-line'
+import { EndOfWait } from './waiting'
 
 /** Bounds the memory for failed waits. The entries of older ones end with their `ttlMs`. */
 const STRANDED_MAX = 1_000
@@ -57,7 +58,7 @@ export class Barriers {
 
 function unsureError(): CassioError {
   const message = 'a round has ended while the arrival had no answer, and may have counted it'
-  return new CassioError('CASSIO_TIMEOUT', message, { applied: 'unknown', isFinal: true })
+  return new EndOfWait('CASSIO_TIMEOUT', message, { applied: 'unknown', isFinal: true })
 }
 
 async function endRound(line: SharedLine, parties: number): Promise<void> {

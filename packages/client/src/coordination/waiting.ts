@@ -161,10 +161,16 @@ export class Wait {
   }
 }
 
-/** Whether a request has failed for a reason that passes: an absent majority, or full disks. */
+/** An error that ends a wait, whatever its code. */
+export class EndOfWait extends CassioError {}
+
+/**
+ * Whether a poll has failed for a reason that passes: an absent majority, or full disks. An error
+ * that is final for its request counts too, because the next poll makes a new request.
+ */
 export function isOutage(error: unknown): error is CassioError {
-  if (!(error instanceof CassioError)) return false
-  return error.code === 'CASSIO_DISK_FULL' || (mayPass(error.code) && !error.isFinal)
+  if (!(error instanceof CassioError) || error instanceof EndOfWait) return false
+  return error.code === 'CASSIO_DISK_FULL' || mayPass(error.code)
 }
 
 /** Resolves after this time, when the signal fires, or when the client is disconnected. */

@@ -1,4 +1,3 @@
-import { sleep } from '@cassiopeia/env'
 import {
   CassioError,
   type HurryParams,
@@ -15,6 +14,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { PoolNode } from '../connection/pool-node'
 import { retryAfterProcessPause } from '../connection/process-pause'
+import { pause } from '../coordination/waiting'
 import type { Caller } from '../dispatch/caller'
 import { ANY_NODE, isSlow } from '../dispatch/routing-policy'
 import { notify } from '../events'
@@ -113,7 +113,7 @@ export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
   /** Tries one node after another until one answers. */
   private async askNodes(): Promise<TimedAnswer<Answer>> {
     const { session } = this.caller
-    const { clock, timers } = session.ports
+    const { clock } = session.ports
     const { signal } = this
     const { timeoutMs, awaitsLogin, onLoginEnded } = this.terms
     const isOfTable = 'table' in this.terms.filter
@@ -157,7 +157,7 @@ export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
       const isLimited = (failure as CassioError).userLimit === 'requestsPerSecond'
       if (isLimited && this.hasBegun) untilMs = clock.monotonicMs() + timeoutMs
       if (isFinal || clock.monotonicMs() >= untilMs) throw failure
-      await sleep(timers, PAUSE_MS)
+      await pause(session.waitPorts, PAUSE_MS, signal)
     }
   }
 

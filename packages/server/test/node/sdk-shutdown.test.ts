@@ -1,3 +1,4 @@
+import { CassioError } from '@cassiopeia/protocol'
 import { withPrograms } from './sdk-programs'
 import { failure } from './support'
 
@@ -149,4 +150,22 @@ test('disconnect: loops over a watch and a mirror end quietly; a later watch fai
     await one.disconnect()
     expect(await ends).toMatchObject([{ done: true }, { done: true }])
     expect((await failure(one.watch().next())).code).toBe('CASSIO_CLOSED')
+  }))
+
+test('disconnect: a watch pauses between attempts: no timer stays', () =>
+  withPrograms(async ({ cluster, one, sleep }) => {
+    const refusal = new CassioError('CASSIO_REFUSED', 'not now')
+    const calls = jest.spyOn(cluster.node(0), 'onClientCall').mockRejectedValue(refusal)
+    const next = one.watch({ key: 'a' }).next()
+    await sleep(20)
+    expect(calls).toHaveBeenCalled()
+    calls.mockRestore()
+    await one.disconnect()
+    // The timers of a paused process are counted when they come due.
+    const machine = cluster.simulation.processes.find(({ name }) => name === 'one')!
+    await sleep(1)
+    machine.pause()
+    await sleep(5_000)
+    expect(machine.parkedEvents).toBe(0)
+    expect((await next).done).toBe(true)
   }))
