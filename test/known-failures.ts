@@ -42,7 +42,8 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
       'Such a write runs its rounds from outside the home. Each takes two trips across the link, ' +
       'and any round or write in the home overtakes it. Forwarding the write is not enough: ' +
       '`SerialService.reach` runs a further round from outside. ' +
-      'Found by the simulator, seed 100789688393 of version 0.6.0.',
+      'Found by the simulator, seed 100789688393 of version 0.6.0. In seed 100329985137 a set at ' +
+      'EACH_QUORUM loses for 9 s in this way, and then ends as unknown.',
   },
   {
     file: 'test/sim/scenarios/distant-rounds.test.ts',
