@@ -59,6 +59,16 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
       'So does seed 100000000069, at LOCAL_QUORUM. In seed 100000000079 such rounds leave a ' +
       'write at ALL from inside a home 7 ms for the further round of `SerialService.reach`.',
   },
+  {
+    file: 'test/sim/slow-nodes/slow-nodes.test.ts',
+    test: 'slow nodes: seeds: calls end in time',
+    seed: 690,
+    symptom: /slow-node-felt: sdk at ONE: set: \d+ of/,
+    cause:
+      'The disks of four of five nodes stall, so all nodes report a lag, and the SDK avoids none ' +
+      'for it. A stalled node has no stamps, and no majority to hand a write to. So a few sets at ' +
+      'ONE wait for one attempt, 250 ms, before they go to another node. None fails.',
+  },
 ]
 
 export function knownFailuresOf(test: string): KnownFailure[] {

@@ -7,6 +7,9 @@ const BOUND_MS = { steady: 500, recurring: 2_000 }
 /** The p99 that is allowed through a node whose own disk has the fault. */
 const THROUGH_VICTIM_MS = 100
 
+/** A healthy set at ONE waits for the first of up to five disks. One disk has five times its p99. */
+const ONE_DISK_FACTOR = 5
+
 /**
  * Judges calls whose consistency level the healthy replicas can meet.
  * @returns the broken rules, each with its evidence.
@@ -15,8 +18,8 @@ export function judge({ fault, harmed }: Scene, results: readonly Result[]): str
   const boundMs = RECURRING.includes(fault) ? BOUND_MS.recurring : BOUND_MS.steady
   return results.flatMap(({ name, factor, healthy, faulty }) => {
     const { timesMs, errors } = faulty
-    const limitMs =
-      harmed === 'coordinator' ? THROUGH_VICTIM_MS : factor * percentile(healthy, 0.99)
+    const times = harmed === 'all but one' ? ONE_DISK_FACTOR : factor
+    const limitMs = harmed === 'coordinator' ? THROUGH_VICTIM_MS : times * percentile(healthy, 0.99)
     const late = timesMs.filter((ms) => ms > limitMs).length
     const longestMs = percentile(faulty, 1)
     return [

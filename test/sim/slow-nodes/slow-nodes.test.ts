@@ -38,6 +38,16 @@ test.each<[string, Pick<Scene, 'fault' | 'callers'> & Partial<Scene>]>([
     { harmed: 'all but one', fault: 'pause', callers: ['sdk at ONE'], crowdPerSecond: 2_000 },
   ],
   [
+    'ONE beside calls that wait for stalled disks',
+    {
+      harmed: 'all but one',
+      fault: 'stalling disk',
+      callers: ['sdk at ONE'],
+      crowdPerSecond: 2_000,
+      seed: chooseSeed(218),
+    },
+  ],
+  [
     'ONE beside its own comparisons',
     {
       harmed: 'all but one',

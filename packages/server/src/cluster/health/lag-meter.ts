@@ -3,7 +3,7 @@ import type { ClusterView } from '../topology/cluster-view'
 
 /** The lag is reported anew when it has changed by this factor, so a steady node sends nothing. */
 const CHANGE_FACTOR = 1.5
-/** A busy but healthy process stands still for less than this. */
+/** A busy but healthy process or disk stands still for less than this. */
 const PAUSE_MS_MIN = 100
 /** A pause counts half after a second, so a node that pauses again and again stays avoided. */
 const PAUSE_FADE = 0.87
@@ -25,7 +25,8 @@ export class LagMeter {
    * @param lateMs How late the call is, because the process has stood still.
    */
   tick(view: ClusterView, diskMs: number, lateMs: number): void {
-    const pauseMs = lateMs < PAUSE_MS_MIN ? 0 : Math.min(lateMs, LAG_MS_MAX)
+    const stoodMs = Math.max(lateMs, diskMs)
+    const pauseMs = stoodMs < PAUSE_MS_MIN ? 0 : Math.min(stoodMs, LAG_MS_MAX)
     this.pauseMs = Math.max(pauseMs, this.pauseMs * PAUSE_FADE)
     const byDatacenter = new Map<string | undefined, number[]>()
     for (const seat of view.everyone) {
@@ -35,7 +36,7 @@ export class LagMeter {
     }
     const answerMs = (seat: number) => (view.isLive(seat) ? view.peers[seat]!.answerMs : LAG_MS_MAX)
     this.measure(Math.max(diskMs, lowerMedian(byDatacenter.get(undefined)?.map(answerMs) ?? [])))
-    view.own.excessLagMs = 0
+    Object.assign(view.own, { excessLagMs: 0, peersLagMs: 0 })
     for (const [name, seats] of byDatacenter) {
       const delays = seats.flatMap((seat) => (view.isLive(seat) ? view.peers[seat]!.delay : []))
       const lags = delays.map(({ lagMs }) => lagMs)
@@ -45,7 +46,9 @@ export class LagMeter {
         delay.excessLagMs = excessLagMs(delay.lagMs, usualLagMs)
         delay.usualMs = usualMs
       }
-      if (name === undefined) view.own.excessLagMs = excessLagMs(this.lagMs, usualLagMs)
+      if (name !== undefined) continue
+      view.own.excessLagMs = excessLagMs(this.lagMs, usualLagMs)
+      view.own.peersLagMs = lowerMedian(lags)
     }
   }
 

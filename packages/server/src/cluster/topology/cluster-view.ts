@@ -20,6 +20,9 @@ import type { PeerLink } from '../../base/transport/peer-link'
 import { GoalRows, hasSameTables, isSameBlockGoal, placementTableOf } from './goal-rows'
 import { groupBlocks, hasSameVersions } from './keyspace-blocks'
 
+/** The request gate keeps the lag of a node that is merely overloaded below this. */
+const STALLED_LAG_MS = 250
+
 /** The replicas of one partition. Nodes are given by seat: their number in the cluster map. */
 export interface Row {
   /** The epoch at which the replicas last changed. */
@@ -87,8 +90,8 @@ export class ClusterView {
   readonly peers: readonly (PeerLink | undefined)[]
   /** By seat: the latest verdict of the failure detector. All views of a node share this array. */
   readonly suspected: boolean[]
-  /** How far this node lags behind the others: see `LagMeter`. All views share this object. */
-  readonly own: { excessLagMs: number }
+  /** This node's excess lag, and the median lag of its peers: see `LagMeter`. All views share it. */
+  readonly own: { excessLagMs: number; peersLagMs: number }
   private readonly members: readonly (ClusterMember | undefined)[]
   private readonly sites: Sites
   private readonly seatsByAddress: ReadonlyMap<string | undefined, number>
@@ -154,7 +157,7 @@ export class ClusterView {
     })
     for (const peer of links.values()) if (peer.isUsable) this.bind(peer)
     this.isAlone = map.seats.length === 1
-    this.own = previous?.own ?? { excessLagMs: 0 }
+    this.own = previous?.own ?? { excessLagMs: 0, peersLagMs: 0 }
     this.suspected = previous?.suspected ?? []
     while (this.suspected.length < map.seats.length) this.suspected.push(false)
     this.blocks = previous?.blocksFor(this) ?? []
@@ -347,8 +350,9 @@ export class ClusterView {
     return !this.awaitsMapOf(peer)
   }
 
-  /** Whether a member still counts as live, although it has stopped answering. */
-  get hasSilentPeer(): boolean {
+  /** Whether requests may be stuck on live members: one is silent, or most report a stall. */
+  get hasStalledPeers(): boolean {
+    if (this.own.peersLagMs >= STALLED_LAG_MS) return true
     return this.peers.some((peer, seat) => peer?.isSilent === true && this.isLive(seat))
   }
 

@@ -90,8 +90,8 @@ export class Coordinator {
       this.shared.stalled -
       this.shared.background +
       Math.max(0, times.inProgress - (this.shared.serial?.home?.waiting ?? 0))
-    const hasSilentPeer = () => this.shared.view?.hasSilentPeer === true
-    this.gate = new RequestGate(inProgress, counters, options, ports, hasSilentPeer)
+    const hasStalledPeers = () => this.shared.view?.hasStalledPeers === true
+    this.gate = new RequestGate(inProgress, counters, options, ports, hasStalledPeers)
     times.onAnswered = (...answers) => this.gate.onAnswered(...answers)
   }
 

@@ -21,8 +21,8 @@ import type { Refusal, Waiter, WaitQueue } from './wait-queue'
  * A refused request has had no effect. Requests of other nodes never wait here, so work that has
  * begun anywhere in the cluster comes before new work.
  *
- * While a replica is silent, the requests in progress may be waiting for it, and are no sign of an
- * overload. So requests at ONE, which do not need that replica, then pass the line.
+ * While replicas stall, the requests in progress may be waiting for them, and are no sign of an
+ * overload. So requests at ONE, which do not need those replicas, then pass the line.
  */
 
 /** The concurrency limit of an idle node. It admits a full pipeline of a Redis client. */
@@ -90,14 +90,14 @@ export class RequestGate {
 
   /**
    * @param inProgress Returns how many requests have begun and are not answered.
-   * @param hasSilentPeer Whether a node that still counts as live has stopped answering.
+   * @param hasStalledPeers Whether nodes that still count as live have stopped answering.
    */
   constructor(
     private readonly inProgress: () => number,
     private readonly counters: Counters,
     private readonly options: GateOptions,
     private readonly ports: GatePorts,
-    private readonly hasSilentPeer: () => boolean,
+    private readonly hasStalledPeers: () => boolean,
   ) {
     const resting = tuningOf(ports).threshold('coordinator.resting-limit', RESTING_LIMIT, 1)
     this.limit = new ConcurrencyLimit(resting)
@@ -112,7 +112,7 @@ export class RequestGate {
   admits(level: number | undefined): boolean {
     if (this.isOpen) return true
     const isOne = level === ConsistencyLevel.ONE || level === ConsistencyLevel.LOCAL_ONE
-    if (!isOne || !this.hasSilentPeer()) return false
+    if (!isOne || !this.hasStalledPeers()) return false
     this.passedAtMs = this.ports.time.nowMs
     return true
   }
