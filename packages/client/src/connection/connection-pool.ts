@@ -389,7 +389,7 @@ export class ConnectionPool implements ConnectionOwner {
   onAlive(connection: NodeConnection, pingMs: number): void {
     const node = this.nodeOf.get(connection)
     if (node === undefined) return
-    this.delays.onPong(node.delay, pingMs, this.near)
+    this.delays.onPong(node.delay, pingMs, connection.receivedMs, this.near)
     node.failures = 0
     node.hybrid = connection.hybrid
     node.clock = connection

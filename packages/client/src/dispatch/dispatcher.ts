@@ -766,7 +766,7 @@ export class Dispatcher implements PoolOwner, OrderOwner {
   }
 
   private noteDelay({ operation, node, sentMs }: Attempt, untilMs: number): void {
-    if (!operation.isLongPoll) this.pool.delays.onCall(node.delay, untilMs - sentMs)
+    if (!operation.isLongPoll) this.pool.delays.onCall(node.delay, sentMs, untilMs)
   }
 
   private setAlarm(operation: Operation, nowMs: number): void {

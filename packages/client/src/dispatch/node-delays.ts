@@ -2,11 +2,15 @@ import { excessLagMs, LAG_MS_MAX, lowerMedian } from '@cassiopeia/protocol'
 
 /** The weight of a call in the moving averages. A ping can halve a node's average. */
 const CALL_SHARE = 1 / 8
+/** If a node has had a call within this time, its calls say more than a ping. */
+const IN_USE_MS = 10
 
 /** What a client knows about the speed of one node, in milliseconds. 0 means unknown. */
 export class NodeDelay {
   /** The moving average of the time that calls take. */
   callMs = 0
+  /** When a call was last counted. */
+  calledMs = Number.NEGATIVE_INFINITY
   pingMs = 0
   /** The lag that the node has reported (see `lag.ts`), and the part that others do not share. */
   lagMs = 0
@@ -31,16 +35,22 @@ type Nodes = readonly { readonly delay: NodeDelay }[]
 export class NodeDelays {
   private usualMs = 0
 
-  /** Call it also for a call that is late, since its answer may never be seen. */
-  onCall(delay: NodeDelay, tookMs: number): void {
-    const ms = Math.min(tookMs, LAG_MS_MAX)
+  /**
+   * Call it also for a call that is late, since its answer may never be seen. Answers that arrive
+   * together count once. Otherwise one hiccup of a busy node would fill its whole average.
+   */
+  onCall(delay: NodeDelay, sentMs: number, nowMs: number): void {
+    if (nowMs === delay.calledMs) return
+    delay.calledMs = nowMs
+    const ms = Math.min(nowMs - sentMs, LAG_MS_MAX)
     delay.callMs += (ms - delay.callMs) * (delay.callMs === 0 ? 1 : CALL_SHARE)
     this.usualMs += (ms - this.usualMs) * (this.usualMs === 0 ? 1 : CALL_SHARE)
   }
 
   /** @param nodes The nodes that the client chooses from. */
-  onPong(delay: NodeDelay, tookMs: number, nodes: Nodes): void {
+  onPong(delay: NodeDelay, tookMs: number, nowMs: number, nodes: Nodes): void {
     delay.pingMs = Math.min(tookMs, LAG_MS_MAX)
+    if (Math.abs(nowMs - delay.calledMs) < IN_USE_MS) return
     const bestMs = nodes.reduce((ms, each) => Math.min(ms, each.delay.pingMs || ms), delay.pingMs)
     const ms = (this.usualMs || bestMs) + delay.pingMs - bestMs
     delay.callMs = Math.max(ms, (delay.callMs + ms) / 2)

@@ -88,14 +88,15 @@ const HANDICAP_REQUESTS = 32
  * a call whenever it has none. It is finite, so a slow node still helps when the others are swamped.
  */
 function handicap({ delay }: Routable, quickestMs: number): number {
-  return Math.max(0, delay.ms / quickestMs - EQUAL_FACTOR) * HANDICAP_REQUESTS
+  const excessMs = delay.ms - EQUAL_FACTOR * quickestMs
+  return excessMs > 0 ? (excessMs / quickestMs) * HANDICAP_REQUESTS : 0
 }
 
 function quickestOf(nodes: readonly Routable[]): number {
   let quickestMs = Number.POSITIVE_INFINITY
-  for (const { isReady, delay } of nodes) {
-    const { ms } = delay
-    if (isReady && ms > 0 && ms < quickestMs) quickestMs = ms
+  for (const node of nodes) {
+    const { ms } = node.delay
+    if (ms < quickestMs && ms > 0 && node.isReady) quickestMs = ms
   }
   return quickestMs
 }

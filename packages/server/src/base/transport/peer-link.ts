@@ -153,6 +153,8 @@ export class PeerLink implements LinkOwner {
   private connection: Connection | undefined
   private timer: Timer | undefined
   private isPingNear = false
+  private estimatedMs = 0
+  private estimatedAtMs = Number.NEGATIVE_INFINITY
   private stopped = false
   /** Once the peer has used TLS, a later claim that it has no TLS is treated as an attack. */
   private hasHadTls = false
@@ -282,9 +284,15 @@ export class PeerLink implements LinkOwner {
     return this.delay.isSilent(this.ports.time.nowMs)
   }
 
-  /** `answerMs`, plus the time by which the peer lags behind other nodes. */
+  /** `answerMs`, plus the time by which the peer lags behind other nodes. Cached for an event. */
   get delayMs(): number {
-    return this.answerMs + this.delay.excessLagMs
+    if (this.estimatedAtMs !== this.ports.time.nowMs) this.estimate()
+    return this.estimatedMs
+  }
+
+  private estimate(): void {
+    this.estimatedAtMs = this.ports.time.nowMs
+    this.estimatedMs = this.answerMs + this.delay.excessLagMs
   }
 
   /** `delayMs` if that is more than twice the usual delay in the peer's datacenter, or else 0. */
