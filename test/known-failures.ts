@@ -62,12 +62,13 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
   {
     file: 'test/sim/slow-nodes/slow-nodes.test.ts',
     test: 'slow nodes: seeds: calls end in time',
-    seed: 690,
+    seed: 1525,
     symptom: /slow-node-felt: sdk at ONE: set: \d+ of/,
     cause:
       'The disks of four of five nodes stall, so all nodes report a lag, and the SDK avoids none ' +
       'for it. A stalled node has no stamps, and no majority to hand a write to. So a few sets at ' +
-      'ONE wait for one attempt, 250 ms, before they go to another node. None fails.',
+      'ONE wait for one attempt, 250 ms, before they go to another node. None fails. ' +
+      'In seed 2521, with the same fault, one get takes 771 ms; that is not traced.',
   },
 ]
 

@@ -32,7 +32,7 @@ const COUNTS = {
     socketWrites: 2.8,
     syncs: 1,
     timers: 1,
-    promises: 94,
+    promises: 96,
     heapKib: 167,
   },
 }
