@@ -2,6 +2,7 @@
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { NodeClock } from '../../../src/node/node-clock'
 
 type Acquire = typeof import('../../../src/node/file-lock/lock-file').acquireLockFile
 type Callback = (error: Error | null, descriptor?: number) => void
@@ -91,7 +92,9 @@ imitated('exclusive file, with the `open` of $platform', ({ platform, flag, prob
     const owner = await acquire(path, NEVER_SILENT)
     expect(names()).toHaveLength(2)
     const second = await acquire(path, SOON_SILENT)
-    const now = jest.spyOn(Date, 'now').mockReturnValue(Date.now() + NEVER_SILENT.silenceMs)
+    const now = jest
+      .spyOn(NodeClock.prototype, 'wallMs')
+      .mockReturnValue(Date.now() + NEVER_SILENT.silenceMs)
     expect(owner.guard).toThrow('paused')
     now.mockRestore()
     await owner.release()

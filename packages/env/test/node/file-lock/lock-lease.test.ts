@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { type DiskFile, type DiskLock, NodeDisk } from '../../../src'
 import { acquireLockFile } from '../../../src/node/file-lock/lock-file'
 import { LockLease } from '../../../src/node/file-lock/lock-lease'
+import { NodeClock } from '../../../src/node/node-clock'
 
 const BYTES = [Buffer.from('x')]
 const LOST = { code: 'ELOCKED', message: expect.stringContaining('while this one was paused') }
@@ -60,7 +61,7 @@ onLinux('a paused owner without a lock of the system', () => {
   })
 
   function passTime(): void {
-    jest.spyOn(Date, 'now').mockReturnValue(Date.now() + 11_000)
+    jest.spyOn(NodeClock.prototype, 'wallMs').mockReturnValue(Date.now() + 11_000)
   }
 
   function takeOver(): Promise<DiskLock> {
