@@ -2,7 +2,6 @@
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { NodeClock } from '../../../src/node/node-clock'
 
 type Acquire = typeof import('../../../src/node/file-lock/lock-file').acquireLockFile
 type Callback = (error: Error | null, descriptor?: number) => void
@@ -92,6 +91,8 @@ imitated('exclusive file, with the `open` of $platform', ({ platform, flag, prob
     const owner = await acquire(path, NEVER_SILENT)
     expect(names()).toHaveLength(2)
     const second = await acquire(path, SOON_SILENT)
+    // The modules were reset, so this is the clock that `acquire` uses.
+    const { NodeClock } = require('../../../src/node/node-clock')
     const now = jest
       .spyOn(NodeClock.prototype, 'wallMs')
       .mockReturnValue(Date.now() + NEVER_SILENT.silenceMs)
