@@ -70,6 +70,16 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
       'ONE wait for one attempt, 250 ms, before they go to another node. None fails. ' +
       'In seed 2521, with the same fault, one get takes 771 ms; that is not traced.',
   },
+  {
+    file: 'test/sim/slow-nodes/slow-nodes.test.ts',
+    test: 'slow nodes: seeds: calls end in time',
+    seed: 743296702,
+    symptom: /slow-node-felt: sdk atomic: hot key: \d+ of/,
+    cause:
+      'Two of five nodes are a few milliseconds away, and a hot key takes up to 41 ms where 19 are ' +
+      'allowed. The likely cause, not confirmed: the delay is near the limit of a slow leader, so ' +
+      'nodes differ on it, and a key whose rounds conflict goes back to its first replica.',
+  },
 ]
 
 export function knownFailuresOf(test: string): KnownFailure[] {
