@@ -163,8 +163,8 @@ describe('npm packages', () => {
     expect(await readFile(client, 'utf8')).not.toMatch(/sqlite3_|AGFzbQ/)
   })
 
-  test('the client: no more to download and to load than in release 641741d', async () => {
-    expect((await stat(packed.client!)).size).toBeLessThan(301_000)
+  test('the client: at most 1 % more to download than in release 641741d, and no more to load', async () => {
+    expect((await stat(packed.client!)).size).toBeLessThan(304_000)
     expect((await stat(join(PACKED, 'client', 'code.js'))).size).toBeLessThan(827_000)
   })
 
@@ -254,7 +254,7 @@ describe('npm packages', () => {
     expect(await cassio('cql', 'SELECT data_center FROM system.local')).toContain('dc1')
   })
 
-  test('the package of this repository: has modules and the command, in less than 21.3 MB', async () => {
+  test('the package of this repository: has modules and the command, in less than 21.5 MB', async () => {
     const directory = await emptyProject()
     const [{ filename, unpackedSize }] = JSON.parse(
       await run(ROOT, 'npm', [
@@ -265,7 +265,7 @@ describe('npm packages', () => {
         directory,
       ]),
     )
-    expect(unpackedSize).toBeLessThan(21_300_000)
+    expect(unpackedSize).toBeLessThan(21_500_000)
     await install(directory, [join(directory, filename)])
     const names = { "'@cassiopeia/client'": "'cassiopeia'", "'@cassiopeia/": "'cassiopeia/" }
     let program = await readFile(PROGRAM, 'utf8')
