@@ -26,8 +26,8 @@ const NO_SUBSCRIBERS = 'none'
 export class RemoteSubscribers {
   private readonly announcer: Announcer
   private readonly quiet: QuietNodes
-  /** The peers that were called, and have answered no call since. */
-  private readonly owing = new WeakSet<PeerLink>()
+  /** For each peer that owes an answer: when it was first called after its last answer. */
+  private readonly owedSinceMs = new WeakMap<PeerLink, number>()
 
   /** @param ownLevelMax The highest feature level that this node supports. */
   constructor(
@@ -117,9 +117,9 @@ export class RemoteSubscribers {
     const askedMs = this.ports.nowMs()
     const ask = async (peer: PeerLink): Promise<unknown[]> => {
       const { nodeId } = peer
-      this.owing.add(peer)
+      if (!this.owedSinceMs.has(peer)) this.owedSinceMs.set(peer, askedMs)
       const result = await this.ports.calls.call(peer, method, params, CALL_MS)
-      this.owing.delete(peer)
+      this.owedSinceMs.delete(peer)
       if (result !== NO_SUBSCRIBERS) return [result]
       this.quiet.onPromise(nodeId!, askedMs)
       return []
@@ -142,6 +142,7 @@ export class RemoteSubscribers {
    * peer may owe only writes to a slow disk. Once its link is full, waiting slows publishers down.
    */
   private hangs(peer: PeerLink): boolean {
-    return peer.isSilent && this.owing.has(peer) && peer.hasBudgetFor(0)
+    const owedMs = this.ports.nowMs() - (this.owedSinceMs.get(peer) ?? Number.POSITIVE_INFINITY)
+    return peer.isSilent && owedMs >= CALL_MS / 2 && peer.hasBudgetFor(0)
   }
 }
