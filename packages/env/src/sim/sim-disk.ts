@@ -85,7 +85,10 @@ export class SimDisk implements Disk {
       subject: path,
       apply: () => {
         this.names.checkName(path, 'open')
-        return this.files.peek(path)
+        const inode = this.files.find(path, 'open')
+        const bytes = Buffer.alloc(inode.length)
+        inode.read(bytes, 0)
+        return bytes
       },
     })
   }

@@ -193,6 +193,15 @@ export class SimFileSystem {
     this.find(path, 'flipBit').flipBit(bit)
   }
 
+  /**
+   * Makes the sector of 512 bytes that contains `offset` unreadable: each read that touches it
+   * fails with EIO, also after a power cut. As on a real disk, it heals when all its bytes are
+   * written again or cut off. `peek` still returns them.
+   */
+  breakSector(path: string, offset: number): void {
+    this.find(path, 'breakSector').breakSector(offset)
+  }
+
   /** @throws ENOENT when there is neither a file nor a directory. */
   checkExists(path: string, syscall: string): void {
     if (!this.directories.has(normalise(path))) this.find(path, syscall)

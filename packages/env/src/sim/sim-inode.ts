@@ -1,3 +1,4 @@
+import { systemError } from '../system-error'
 import { ByteLog } from './byte-log'
 import type { KeyedRandom } from './keyed-random'
 
@@ -28,6 +29,8 @@ export class SimInode {
   private dirtyTo = 0
   /** The highest offset that writes have reached since the latest sync began. */
   private writtenTo = 0
+  /** The offsets at which unreadable sectors begin. */
+  private badSectors: readonly number[] = []
 
   get length(): number {
     return this.current.length
@@ -37,8 +40,11 @@ export class SimInode {
     return this.current.view()
   }
 
-  /** See `ByteLog.read`. */
+  /** See `ByteLog.read`. @throws EIO if the range touches an unreadable sector. */
   read(target: Buffer, at: number): number {
+    const to = Math.min(at + target.length, this.length)
+    const bad = this.badSectors.find((from) => at < to && from < to && at < from + sectorBytes)
+    if (bad !== undefined) throw systemError('EIO', 'read', `the sector at ${bad}`)
     return this.current.read(target, at)
   }
 
@@ -56,6 +62,9 @@ export class SimInode {
   write(at: number, bytes: Uint8Array): void {
     this.current.write(at, bytes)
     this.markDirty(at, at + bytes.length)
+    this.badSectors = this.badSectors.filter(
+      (from) => from < at || Math.min(from + sectorBytes, this.length) > at + bytes.length,
+    )
   }
 
   truncate(length: number): void {
@@ -63,6 +72,7 @@ export class SimInode {
     this.dirtyFrom = Math.min(this.dirtyFrom, length)
     this.writtenTo = Math.min(this.writtenTo, length)
     this.dirtyTo = length
+    this.badSectors = this.badSectors.filter((from) => from < length)
   }
 
   /**
@@ -118,6 +128,12 @@ export class SimInode {
     const mask = 1 << (bit & 7)
     this.current.view()[index]! ^= mask
     if (index < this.durable.length) this.durable.view()[index]! ^= mask
+  }
+
+  /** See `SimFileSystem.breakSector`. */
+  breakSector(offset: number): void {
+    if (offset >= this.length) throw new RangeError(`no byte ${offset} in ${this.length} bytes`)
+    this.badSectors = [...this.badSectors, offset - (offset % sectorBytes)]
   }
 
   private markDirty(from: number, to: number): void {

@@ -27,6 +27,21 @@ describe('sim disk: faults', () => {
     expect(world.node.disk.peek('/log')).toEqual(Buffer.concat(expected))
   })
 
+  it('sim disk: a bad sector: reads that touch it fail until it is written again', async () => {
+    const world = makeWorld()
+    await world.simulation.run(async () => {
+      const file = await makeFile(world, '/log', 2000, 0)
+      world.node.disk.breakSector('/log', 700)
+      const codeAt = (at: number) => codeOf(file.read(Buffer.alloc(12), at))
+      const codes = await Promise.all([500, 501, 1023, 1024].map(codeAt))
+      expect(codes).toEqual([undefined, 'EIO', 'EIO', undefined])
+      expect(await codeOf(world.node.ports.disk.readFile('/log'))).toBe('EIO')
+      await file.truncate(512)
+      await file.append([Buffer.alloc(600)])
+      expect(await codeAt(700)).toBeUndefined()
+    })
+  })
+
   it('sim disk: reads fail, or writes: the others do not', async () => {
     for (const failing of ['read', 'write'] as const) {
       const world = makeWorld()
