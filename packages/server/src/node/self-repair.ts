@@ -7,7 +7,7 @@ import { relearnVotes } from '../cluster/topology/lost-votes'
 import type { RepairState } from '../replication/repair/repair-state'
 import type { LocalReplica } from '../replication/replica/local-replica'
 import type { ReplicaDamage } from '../replication/streaming/mover-ports'
-import type { DirectoryCheck, Loss } from './directory-check'
+import { type DirectoryCheck, type Loss, ownPartitions, without } from './directory-check'
 
 const LOG_EVERY_MS = 10_000
 
@@ -144,11 +144,11 @@ export class SelfRepair {
   }
 
   private begin(view: ClusterView): void {
-    const { replicas } = this.parts.check.record
+    const { replicas, kept } = this.parts.check.record
     const { versions, epoch } = view.map
     const isOwn = (each: number) =>
       each < versions.length && view.rowOf(each).targets.includes(view.ownIndex)
-    this.left = (replicas?.partitions ?? [...versions.keys()]).filter(isOwn)
+    this.left = replicas?.partitions.filter(isOwn) ?? without(ownPartitions(view), kept)
     this.epoch = replicas?.epoch ?? epoch
     this.total = replicas?.total ?? this.left.length
     for (const partition of this.left) {
@@ -169,7 +169,7 @@ export class SelfRepair {
     const damages = this.hasBlockDamage ? store.damagedFiles() : []
     this.hasBlockDamage = false
     await check.aside.link(damages)
-    const { replicas, ...record } = check.record
+    const { replicas, kept: _, ...record } = check.record
     if (record.losses.length === 0) return damages.length > 0 ? check.aside.trim() : undefined
     // The former files may take the space of the rebuild. They stay until it is known to progress.
     if (store.isDiskLow && this.left.length < this.total) await check.aside.trim(0)
