@@ -37,6 +37,13 @@ groups:
             Their keys cannot be read or written at QUORUM. Start the nodes that are down; cassio status names them.
             If most voters are lost for good, restart a node that is left once with --recover EPOCH.
 
+      - alert: CassiopeiaNoLeader
+        expr: max(cassiopeia_problem_seconds{problem="no-leader"}) > 60
+        labels: { severity: critical }
+        annotations:
+          summary: 'the voters have had no working leader for {{ $value | humanizeDuration }}'
+          description: Members, users and keyspaces cannot change, and no replica is rebuilt. cassio status says what to do.
+
       - alert: CassiopeiaDatacenterCutOff
         expr: |
           count by (datacenter) (max by (instance, datacenter) (cassiopeia_datacenter_members{state="alive"}) == 0
@@ -177,6 +184,20 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has read damaged blocks: look at its disk'
           description: Other replicas answer for them, and the node is filled anew.
+
+      - alert: CassiopeiaRebuildStalled
+        expr: max by (node) (cassiopeia_problem_seconds{problem="rebuild-stalled"}) > 300
+        labels: { severity: critical }
+        annotations:
+          summary: 'the rebuild of {{ $labels.node }} has stood still for {{ $value | humanizeDuration }}'
+          description: Its damaged replicas count for no quorum. cassio status says what to do.
+
+      - alert: CassiopeiaCompactionFailing
+        expr: max by (node) (cassiopeia_problem_seconds{problem="compaction-failing"}) > 300
+        labels: { severity: warning }
+        annotations:
+          summary: 'compaction on {{ $labels.node }} has failed for {{ $value | humanizeDuration }}'
+          description: SSTables pile up, and requests get slower. cassio status has the error.
 
       - alert: CassiopeiaRepairBehind
         expr: max without (lane) (cassiopeia_repair_unverified_seconds) > 86400

@@ -23,6 +23,9 @@ export type ProblemKind =
   | 'reserved-keys'
   | 'sweep-behind'
   | 'index-build'
+  | 'no-leader'
+  | 'compaction-failing'
+  | 'rebuild-stalled'
 
 /** A problem that an operator should fix, as one node sees it. */
 export interface Problem {

@@ -1,6 +1,6 @@
 import { formOf } from '@cassiopeia/collections'
 import { Files } from '@cassiopeia/files'
-import { sumOf, ValueKind, valueBytesMax } from '@cassiopeia/protocol'
+import { type MembersAnswer, sumOf, ValueKind, valueBytesMax } from '@cassiopeia/protocol'
 import type { SharedTimer } from '../base/common/shared-timer'
 import { usesShortcut } from '../base/common/shortcuts'
 import { Acceptor, type AcceptorOwner } from '../base/transport/acceptor'
@@ -244,6 +244,10 @@ function connectCluster(
     repair,
     mover,
     move: () => all().members.watch.progress,
+    askLeader: async (deadlineMs) => {
+      const answer = await all().members.answer('members', { action: 'progress' }, '', deadlineMs)
+      return (answer as MembersAnswer).epoch
+    },
     leases: () => all().leases.counts,
     bucket: () => all().bucket,
     leftovers: () => all().leftovers.findings(),

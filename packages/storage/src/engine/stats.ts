@@ -81,6 +81,7 @@ export function statsOf(engine: StatsSources): StoreStats {
     diskFull: space.full,
     diskFreeBytes: space.freeBytes,
     damages: tables.damage.damages,
+    compactionFailure: compactor.failure,
     recovered,
   }
 }

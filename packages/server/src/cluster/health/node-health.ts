@@ -15,12 +15,15 @@ import type { NodeTls } from '../../base/transport/node-tls'
 import type { GossipCore } from '../gossip/gossip-core'
 import { describeHostMajorities } from '../members/plan/host-majorities'
 import { acceptLossCommand, describePastLosses } from '../members/plan/losses'
+import type { ClusterView } from '../topology/cluster-view'
 import type { Membership } from '../topology/membership'
 import { findBackupProblems } from './backup-health'
 import { type ClusterState, findClusterProblems } from './cluster-problems'
 import { findKeyspaceProblems } from './keyspace-problems'
+import { LeaderWatch, type LeaderWatchParts } from './leader-watch'
 import { type Finding, findOwnProblems, findTlsProblems } from './own-problems'
 import type { PartitionWatch } from './partition-states'
+import { type RebuildState, RebuildWatch } from './rebuild-watch'
 import { silentDatacenters } from './silent-datacenters'
 import type { SlowNodeWatch } from './slow-node-watch'
 
@@ -43,7 +46,13 @@ export interface HealthParts {
   /** Problems with keys that an old release stored under a prefix that is now reserved. */
   readonly leftovers: () => readonly Finding[]
   /** The repair of a damaged data directory. */
-  readonly selfRepair: { findings(node: string): readonly Finding[] }
+  readonly selfRepair: {
+    readonly replicasLeft: number
+    findings(node: string): readonly Finding[]
+  }
+  readonly mover: Pick<RebuildState, 'movedBytes'>
+  readonly settings: Pick<RebuildState, 'dataDirectory'>
+  readonly askLeader: LeaderWatchParts['askLeader']
   /** Problems with CQL tables. */
   readonly tables: (nowMs: number) => readonly Finding[]
   readonly tls?: Pick<NodeTls, 'chain' | 'authorities' | 'failure' | 'hasFiles'> | undefined
@@ -65,6 +74,8 @@ interface Refused {
 export class NodeHealth {
   private readonly own: ProblemWatch
   private readonly cluster: ProblemWatch
+  private readonly leader: LeaderWatch
+  private readonly rebuild = new RebuildWatch()
   private readonly refused = new Map<string, Refused>()
   /** The data that was lost with former members, and the map for which that was computed. */
   private loss: ClusterState['loss']
@@ -75,6 +86,8 @@ export class NodeHealth {
   constructor(private readonly parts: HealthParts) {
     this.own = new ProblemWatch(parts.logger)
     this.cluster = new ProblemWatch(parts.logger)
+    const authority = () => parts.membership.changes.authority
+    this.leader = new LeaderWatch({ authority, askLeader: parts.askLeader })
   }
 
   /** Checks for problems. @param nowMs By the monotonic clock, as everywhere in this class. */
@@ -86,13 +99,15 @@ export class NodeHealth {
     const isRequired = view?.map.access?.tls === 'required'
     const ofTls = findTlsProblems(address, this.parts.tls, isRequired, stamper.reading.wallMs)
     const wasStarved = slowNodes.wasStarved(nowMs)
-    const ofNode = findOwnProblems({ address, store: store.stats(), clock, wasStarved })
+    const stats = store.stats()
+    const ofNode = findOwnProblems({ address, store: stats, clock, wasStarved })
     const ofKeys = [...this.parts.bucket().findings(nowMs), ...this.parts.leftovers()]
     this.own.update(
       [
         ...slowNodes.findings.filter(({ kind }) => kind !== 'node-slow'),
         ...ofNode,
         ...this.parts.selfRepair.findings(address),
+        ...(view ? this.standstills(view, stats.damages.length, nowMs) : []),
         ...ofTls,
         ...ofKeys,
         ...this.parts.tables(nowMs),
@@ -149,8 +164,12 @@ export class NodeHealth {
       const sent = readProblems(gossip.stateOf(view!.map.seats[seat]!)?.load.problems)
       return sent.map((problem) => ({ ...problem, node: view!.addressOf(seat) }))
     })
-    const ofNodes = byMachine([...this.own.problems(nowMs), ...others], view?.map)
-    const all = [...this.cluster.problems(nowMs), ...ofNodes]
+    const reported = byMachine([...this.own.problems(nowMs), ...others], view?.map)
+    const ofNodes = reported.filter(({ kind }) => kind !== 'no-leader')
+    // Each voter reports the lack of a leader. This node's own report counts, or else the first.
+    const noLeader = reported.find(({ kind }) => kind === 'no-leader')
+    const ofLeader = noLeader ? [{ ...noLeader, node: '' }] : []
+    const all = [...ofLeader, ...this.cluster.problems(nowMs), ...ofNodes]
     return all.sort((a, b) => Number(b.kind === 'no-quorum') - Number(a.kind === 'no-quorum'))
   }
 
@@ -166,6 +185,13 @@ export class NodeHealth {
         refused.set(address, { reason, atMs: nowMs })
       }
     }
+  }
+
+  private standstills(view: ClusterView, damagedBlocks: number, nowMs: number): Finding[] {
+    const { selfRepair, mover, settings } = this.parts
+    const left = selfRepair.replicasLeft + damagedBlocks
+    const rebuild = { left, movedBytes: mover.movedBytes, dataDirectory: settings.dataDirectory }
+    return [...this.leader.check(view, nowMs), ...this.rebuild.check(view, rebuild, nowMs)]
   }
 
   private lossOf(map: ClusterMap): ClusterState['loss'] {

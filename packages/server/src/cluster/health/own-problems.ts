@@ -9,7 +9,7 @@ export type Finding = Omit<Problem, 'sinceMs'> & Partial<Pick<Problem, 'sinceMs'
 
 export interface OwnState {
   readonly address: string
-  readonly store: Pick<StoreStats, 'diskFull' | 'slowestSyncMs' | 'damages'>
+  readonly store: Pick<StoreStats, 'diskFull' | 'slowestSyncMs' | 'damages' | 'compactionFailure'>
   /** Describes what is wrong with the node's clock; undefined if nothing is. */
   readonly clock: string | undefined
   /** Whether the processor has been slow of late. A long sync then says nothing of the disk. */
@@ -18,6 +18,12 @@ export interface OwnState {
 
 /** A sync is slow from this on. Healthy disks take some milliseconds, rarely a few hundred. */
 const SLOW_SYNC_MS = 1_000
+
+/** Failures of compaction are reported once they have reached both this number and this time. */
+const COMPACTION_ATTEMPTS = 3
+const COMPACTION_FAILING_MS = 30_000
+/** An error's message is cut here. Other nodes drop a problem with a long text. */
+const REASON_LENGTH_MAX = 500
 
 export const SLOW_DISK_ADVICE =
   'See what else uses this disk, with iostat -x 1 or iotop; replace it if it fails.'
@@ -58,6 +64,20 @@ export function findOwnProblems(state: OwnState): readonly Finding[] {
       node,
       message: `${what} damaged; other replicas answer for ${damaged === 1 ? 'it' : 'them'}`,
       advice: 'Check the disk, with smartctl -a and dmesg. If this comes back, replace the node.',
+    })
+  }
+  const { attempts = 0, sinceMs = 0, reason = '' } = store.compactionFailure ?? {}
+  if (attempts >= COMPACTION_ATTEMPTS && sinceMs >= COMPACTION_FAILING_MS) {
+    findings.push({
+      kind: 'compaction-failing',
+      node,
+      sinceMs,
+      message:
+        `compaction has failed ${attempts} times, so SSTables pile up and requests get slower: ` +
+        reason.slice(0, REASON_LENGTH_MAX),
+      advice:
+        'Remove the cause of that error: check space, permissions and dmesg. The node keeps ' +
+        `trying. If the disk fails, start an empty node and type: cassio members --replace ${node}=NEW`,
     })
   }
   return findings

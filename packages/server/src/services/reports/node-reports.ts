@@ -72,7 +72,8 @@ export interface ReportParts {
     findings(nowMs: number): readonly Finding[]
   }
   readonly leftovers: () => readonly Finding[]
-  readonly selfRepair: HealthParts['selfRepair'] & { readonly replicasLeft: number }
+  readonly selfRepair: HealthParts['selfRepair']
+  readonly askLeader: HealthParts['askLeader']
   readonly tables: (nowMs: number) => readonly Finding[]
   readonly indexes: () => Promise<readonly IndexStatus[]> | undefined
   readonly keyspaceBytes: () => KeyspaceBytes
