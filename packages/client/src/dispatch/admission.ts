@@ -101,9 +101,10 @@ export class Admission {
       : this.window.enter(operation, this.weightOf(operation))
   }
 
-  /** Takes an atomic operation out of its window, which it will enter again. */
+  /** Takes an atomic operation or a read out of its window, which it will enter again. */
   suspend(operation: Operation): void {
-    this.atomicWindow.leave(operation)
+    const window = operation.isSerial ? this.atomicWindow : this.window
+    window.leave(operation)
   }
 
   leave(operation: Operation): void {

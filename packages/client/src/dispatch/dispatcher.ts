@@ -541,6 +541,8 @@ export class Dispatcher implements PoolOwner, OrderOwner {
     } else if (operation.isShortOfReplicas) {
       operation.askAllAgain()
       this.pause(operation, 'pause', nowMs)
+      // No answer is on its way, and reads of other keys may have their replicas.
+      if (operation.body.type === MessageType.GET) this.admission.suspend(operation)
     } else {
       this.fail(operation, error)
     }
@@ -794,8 +796,11 @@ export class Dispatcher implements PoolOwner, OrderOwner {
    * is nearly up.
    */
   private wakeWaiting(operation: Operation, nowMs: number): void {
-    if (operation.waiting !== 'window') this.dispatch(operation, nowMs)
-    else if (operation.isInBurst) operation.resumeMs = operation.deadlineMs
+    if (operation.body.type === MessageType.GET && operation.weight === 0)
+      this.admit(operation, nowMs)
+    else if (operation.waiting !== 'window') this.dispatch(operation, nowMs)
+    else if (operation.isInBurst || operation.isShortOfReplicas)
+      operation.resumeMs = operation.deadlineMs
     else if (nowMs - this.answeredAtMs <= STALL_MS && this.admission.isCrowded(operation)) {
       this.fail(operation, heldBackError(operation))
     } else operation.resumeMs = nowMs + STALL_MS
