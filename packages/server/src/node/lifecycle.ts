@@ -79,6 +79,7 @@ export class Lifecycle {
     const { settings, identity, counters, time, tls, ports, selfRepair } = this.parts
     const { membership, gate, acceptor, gossipService, transport, regular, sql } = this.services
     membership.changes.authority.hasLostState = selfRepair.has('votes')
+    membership.changes.authority.generation = identity.generation
     const stored = await membership.readStored()
     // A restarted node must not accept plain text if its map requires TLS.
     if (stored !== undefined) tls?.follow(stored)

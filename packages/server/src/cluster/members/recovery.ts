@@ -12,7 +12,7 @@ import type { NodeSettings } from '../../base/common/options'
 import type { LoopTime } from '../../base/transport/loop-time'
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { ClusterView } from '../topology/cluster-view'
-import { confirmMap } from '../topology/confirm-map'
+import { haveVotersLostMap } from '../topology/lost-votes'
 import { afterLostVoters } from '../topology/map-change'
 import type { Membership } from '../topology/membership'
 import type { NodeIdentity } from '../topology/node-identity'
@@ -26,6 +26,9 @@ const RECOVER_AFTER_MS = 10_000
 /** If several nodes have `--recover`, each waits this much longer than the node before it. */
 const TURN_MS = 2_000
 const RETRY_MS = 10_000
+/** Voters that answer get this long to elect a leader. That is several election timeouts. */
+const ELECTION_MS = 15_000
+const TIMEOUT_MS = 1_000
 
 export interface RecoveryParts {
   readonly settings: Pick<NodeSettings, 'dataDirectory' | 'recover'>
@@ -67,6 +70,9 @@ export function isUsed(used: UsedRecovery, recover: boolean | number): boolean {
  * so the lost nodes cannot be replaced either. The node that is started with this option removes
  * the lost voters, and is the only voter from then on.
  *
+ * If most voters answer, but no leader works, the node removes no member. It replaces its log by
+ * the map, and must win an election. So two such nodes cannot both lead.
+ *
  * The node cannot distinguish lost nodes from nodes that start a little later, so an option left in
  * the settings would be dangerous. Therefore each value of the option works only once, and is
  * recorded on disk as used before the node changes anything.
@@ -79,6 +85,8 @@ export class VoterRecovery {
   private retryAtMs = 0
   private readonly path: string
   private used = UNUSED
+  /** Since when the voters have answered without confirming the map of this view. */
+  private unconfirmed: { readonly view: ClusterView; readonly sinceMs: number } | undefined
   private catchingUp: Promise<void> | undefined
 
   constructor(private readonly parts: RecoveryParts) {
@@ -102,8 +110,8 @@ export class VoterRecovery {
   }
 
   /**
-   * Called while this node leads, and has a newer map than its log. If most voters confirm the
-   * log's map, they have lost committed changes, as after `accept-damage`. The leader then
+   * Called while this node leads, and has a newer map than its log. If the logs of most voters
+   * lack that map too, they have lost committed changes, as after a restore. The leader then
    * continues from the newer map. Otherwise it would reuse epochs, and undo revocations.
    *
    * It first becomes the only voter through Raft. If it were cut off just after it has continued,
@@ -124,13 +132,13 @@ export class VoterRecovery {
     const { epoch } = view.map
     const logged = authority.map!.epoch
     if (epoch <= logged || authority.isChangingVoters || membership.latest !== view.map) return
+    if (!(await haveVotersLostMap(authority, view, calls))) return
+    if (!authority.isLeader || authority.isChangingVoters || membership.latest !== view.map) return
     const voters = [identity.nodeId]
     if (authority.voters.join() === identity.nodeId) {
       await authority.recover(afterLostVoters(view.map, { epoch, voters }))
       logger.warn('the voters have lost changes, and continue from the newest map', { epoch })
-    } else if ((await confirmMap(view, { authority, calls }, logged)) && authority.isBehind) {
-      authority.tendVoters(voters)
-    }
+    } else if (authority.isBehind) authority.tendVoters(voters)
   }
 
   private readonly begin = async ({ map }: ClusterView): Promise<void> => {
@@ -163,7 +171,7 @@ export class VoterRecovery {
       this.next = this.recoverInTurn
       return
     }
-    await this.persistUsed()
+    if (!isUsed(this.used, settings.recover)) await this.persistUsed()
     if (membership.view !== view) {
       this.next = this.recoverInTurn
       return
@@ -173,10 +181,14 @@ export class VoterRecovery {
     const voters = votersOf(map)
     const answers = (seat: number) => view.isLive(seat) || view.awaitsMapOf(view.peers[seat])
     const lost = voters.filter((id) => !answers(view.seatOf(id)))
+    // Once most voters have answered, a later silence removes nobody: they may be restarting.
+    const isMostLost = lost.length * 2 >= voters.length && this.unconfirmed === undefined
     // The only voter may wait for a dead member: see `relearnVotes`.
     const isWaiting = isOnlyVoter(map, identity.nodeId) && membership.changes.authority.hasLostState
-    if (lost.length * 2 < voters.length && !isWaiting) {
-      logger.warn('nothing to recover: most voters answer', { voters: voters.length })
+    const leader = isMostLost || isWaiting ? 'none' : await this.findLeader(view)
+    if (leader !== 'none') {
+      if (leader === 'unknown') this.next = this.recoverInTurn
+      else logger.warn('nothing to recover: most voters answer', { voters: voters.length })
       return
     }
     if (recover !== true && recover !== map.epoch) {
@@ -187,6 +199,12 @@ export class VoterRecovery {
     const featureLevel = await this.parts.level.levelToRecover(view)
     if (membership.view !== view) {
       this.next = this.recoverInTurn
+      return
+    }
+    if (!isMostLost && !isWaiting) {
+      const next = afterLostVoters(map, { epoch: map.epoch, featureLevel })
+      await membership.changes.authority.recover(next)
+      logger.warn('the voters have no leader, and continue from the map of this node')
       return
     }
     // A lost voter takes the other lanes of its machine along, unless one of them answers.
@@ -200,6 +218,27 @@ export class VoterRecovery {
     await membership.changes.authority.recover(recovered)
     const addresses = lost.map((id) => addressIn(map, id))
     logRecovery(logger, recovered, addresses)
+  }
+
+  /**
+   * Finds out whether a leader works. It does if the voters confirm the map, or the map changes.
+   * Returns 'none' once most voters have answered for `ELECTION_MS` without either.
+   */
+  private async findLeader(view: ClusterView): Promise<'works' | 'none' | 'unknown'> {
+    const { membership, calls, time } = this.parts
+    const { authority } = membership.changes
+    const ask = (seat: number) =>
+      seat === view.ownIndex
+        ? authority.restingEpoch
+        : calls.call(view.peers[seat], 'resting-epoch', {}, TIMEOUT_MS).catch(() => undefined)
+    const epochs = await Promise.all(votersOf(view.map).map((id) => ask(view.seatOf(id))))
+    const isMost = (some: readonly unknown[]) => 2 * some.length > epochs.length
+    this.unconfirmed ??= { view, sinceMs: time.nowMs }
+    const hasChanged = membership.latest !== this.unconfirmed.view.map
+    if (hasChanged || isMost(epochs.filter((each) => each === view.map.epoch))) return 'works'
+    // Voters of earlier releases do not know the call, and may have a leader.
+    if (!isMost(epochs.filter((each) => each !== undefined))) return 'works'
+    return time.nowMs < this.unconfirmed.sinceMs + ELECTION_MS ? 'unknown' : 'none'
   }
 
   private async persistUsed(): Promise<void> {

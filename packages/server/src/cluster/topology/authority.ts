@@ -13,6 +13,7 @@ import {
 } from '@cassiopeia/protocol'
 import {
   BrokenInvariant,
+  type Configuration,
   type Effect,
   type Event,
   foundingState,
@@ -40,6 +41,8 @@ const RETRY_TICKS = 25
 
 /** `recover` adds this to the term and index. Neither grows this much between recoveries. */
 const RECOVERY_STEP = 1_000_000
+/** More than a node saves in one run. */
+const SAVES_PER_GENERATION = 1e8
 
 export type RaftState = State<Buffer, Buffer>
 
@@ -48,6 +51,8 @@ export interface VoterState {
   readonly state: RaftState
   /** The voters of the node's latest configuration, and the next ones during a change. */
   readonly voters: readonly string[]
+  /** Whether the state comes from `Authority.recover`, and has committed nothing yet. */
+  readonly hasRecovered?: boolean
 }
 
 export interface AuthorityOwner {
@@ -102,6 +107,8 @@ export class Authority {
   map: ClusterMap | undefined
   /** Set before `open` if the saved state is lost. The node then takes no part until `adopt`. */
   hasLostState = false
+  /** The node's generation. Set before `open`. */
+  generation = 0
   private raft: Raft<Buffer, Buffer> | undefined
   /** Pending proposals, keyed by their encoded command. Raft's log holds the same buffer. */
   private readonly proposals = new Map<Buffer, Proposal>()
@@ -120,6 +127,8 @@ export class Authority {
   private closed = false
   /** True while `recover` replaces the Raft state. The old state must not vote meanwhile. */
   private isRecovering = false
+  /** True from `recover` until the next commit. */
+  private hasRecovered = false
   private readonly entriesMax: number
   private readonly entriesPerMessage: number
 
@@ -138,7 +147,8 @@ export class Authority {
   async open(): Promise<void> {
     if (this.hasLostState) return
     const state = await readState(this.ports.disk, this.path)
-    if (state !== undefined) this.begin(state)
+    if (state?.outdated) this.hasLostState = true
+    else if (state !== undefined) this.begin(state)
   }
 
   /** Starts Raft in a new cluster if this node is one of its first voters. */
@@ -244,9 +254,9 @@ export class Authority {
   }
 
   /**
-   * Makes this node the only voter, starting from this map, after the majority of the voters was
-   * lost for good. Surviving voters follow this node, because its term and its log are ahead of
-   * theirs. The lost voters must not be members of `map`.
+   * Replaces the log by this map, and stands for election among the map's voters. Surviving voters
+   * follow this node, because its term and its log are ahead of theirs. If the map lists this node
+   * as its only voter, the former voters must be unable to elect a leader.
    *
    * The new Raft state is durable before the map is used. Otherwise a crash could leave this node
    * as the map's only voter, with a Raft state that still waits for the lost voters.
@@ -261,16 +271,20 @@ export class Authority {
       const before = this.saved
       const term = aheadOfVoters(Math.max(this.term, before?.term ?? 0), map)
       const lastIndex = before?.entries.at(-1)?.index ?? before?.snapshot.index ?? 0
-      const configuration = { voters: [this.nodeId], listeners: [] }
+      const voters = votersOf(map)
+      // Only a voter can stand. A joint configuration makes this node one, and needs the others.
+      const next = voters.includes(this.nodeId) ? {} : { next: [this.nodeId] }
+      const configuration = { voters, ...next, listeners: [] }
       const data = encodeClusterMap(map)
       const snapshot = { index: aheadOfVoters(lastIndex, map), term, configuration, data }
-      const saves = before?.saves ?? 0
+      const saves = this.savesOfNewState
       const state = { saves, term, vote: null, outdated: false, snapshot, entries: [] }
       await writeRecord(this.ports.disk, this.path, pack({ format: 1, state }))
       recovered = state
     } finally {
       this.isRecovering = false
     }
+    this.hasRecovered = true
     // This must come last: the only voter elects itself now, which `isRecovering` would prevent.
     if (!this.closed) this.begin(recovered)
   }
@@ -280,14 +294,27 @@ export class Authority {
     const { raft, saved } = this
     if (raft === undefined || saved === undefined || saved.outdated) return null
     const { voters, next } = raft.configuration
-    return { state: saved, voters: [...voters, ...(next ?? [])] }
+    return { state: saved, voters: [...voters, ...(next ?? [])], hasRecovered: this.hasRecovered }
   }
 
   /** Continues from this state in place of the lost one. @throws the disk's error. */
-  async adopt(state: RaftState): Promise<void> {
+  async adopt(given: RaftState): Promise<void> {
     if (!this.hasLostState || this.isRecovering || this.closed) return
-    await writeRecord(this.ports.disk, this.path, pack({ format: 1, state }))
-    if (!this.closed) this.begin(state)
+    const state = { ...given, saves: this.savesOfNewState }
+    // `recover` waits for this write.
+    this.writing = writeRecord(this.ports.disk, this.path, pack({ format: 1, state }))
+    await this.writing.finally(() => {
+      this.writing = undefined
+    })
+    if (!this.closed && !this.isRecovering) this.begin(state)
+  }
+
+  /**
+   * The number of a state that replaces this node's own. It is above those of all earlier runs,
+   * or else the `RollbackDetector` of another voter would stop this node as an old copy.
+   */
+  private get savesOfNewState(): number {
+    return Math.max(this.saved?.saves ?? 0, this.generation * SAVES_PER_GENERATION)
   }
 
   close(): void {
@@ -387,6 +414,7 @@ export class Authority {
       proposal?.resolve(map)
     }
     this.decidedTerm = entries.at(-1)!.term
+    this.hasRecovered = false
     const isLong = this.entryCount >= this.entriesMax || this.entryBytes >= ENTRY_BYTES_MAX
     if (!isLong || this.map === undefined) return
     this.entryCount = 0
@@ -461,15 +489,33 @@ export async function mapOfOnlyVoter(
   nodeId: string,
 ): Promise<ClusterMap | undefined> {
   const state = await readState(disk, path)
-  if (state === undefined || state.outdated || state.snapshot.data.length === 0) return undefined
-  let { configuration } = state.snapshot
-  let map = decodeClusterMap(state.snapshot.data)
-  for (const entry of state.entries) {
-    if (entry.type === 'command') map = changed(map, entry.command).map
-    else if (entry.type === 'configuration') configuration = entry.configuration
-  }
+  if (state === undefined || state.outdated) return undefined
   // While further voters are being added, every election still needs this node.
-  return configuration.voters.join() === nodeId ? map : undefined
+  return configurationOf(state).voters.join() === nodeId ? mapOfLog(state) : undefined
+}
+
+/** Returns the map after all entries of a log, committed or not; undefined for an empty log. */
+export function mapOfLog({ snapshot, entries }: RaftState): ClusterMap | undefined {
+  if (snapshot.data.length === 0) return undefined
+  let map = decodeClusterMap(snapshot.data)
+  for (const entry of entries) if (entry.type === 'command') map = changed(map, entry.command).map
+  return map
+}
+
+/** Returns the latest configuration of a log, committed or not. */
+export function configurationOf({ snapshot, entries }: RaftState): Configuration {
+  return (entries.findLast((entry) => entry.type === 'configuration') ?? snapshot).configuration
+}
+
+/**
+ * Returns a state whose log is this map, with the map's voters. It depends on the map alone. It is
+ * ahead of the states of older maps, and behind the state that `recover` makes from this map.
+ */
+export function stateOfMap(map: ClusterMap): RaftState {
+  const term = aheadOfVoters(0, map) - RECOVERY_STEP / 2
+  const configuration = { voters: votersOf(map), listeners: [] }
+  const snapshot = { index: term, term, configuration, data: encodeClusterMap(map) }
+  return { saves: 0, term, vote: null, outdated: false, snapshot, entries: [] }
 }
 
 /**

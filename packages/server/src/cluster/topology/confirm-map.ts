@@ -33,12 +33,10 @@ export interface ConfirmParts {
 /**
  * Resolves to true if the view's map was the newest when this function was called. Voters of
  * earlier releases do not know the call, and so never confirm.
- * @param expected The epoch to confirm, if it is not the view's.
  */
 export function confirmMap(
   view: ClusterView,
   { authority, calls }: ConfirmParts,
-  expected: number = view.map.epoch,
 ): Promise<boolean> {
   const seats = votersOf(view.map).map((id) => view.seatOf(id))
   const ask = async (seat: number): Promise<unknown> =>
@@ -48,7 +46,7 @@ export function confirmMap(
   return new Promise((resolve) => {
     let [confirmed, failed] = [0, 0]
     const count = (epoch: unknown): void => {
-      if (epoch === expected) confirmed += 1
+      if (epoch === view.map.epoch) confirmed += 1
       else failed += 1
       if (2 * confirmed > seats.length) resolve(true)
       else if (2 * failed >= seats.length) resolve(false)

@@ -1,59 +1,141 @@
+/**
+ * Gives a voter that has lost its Raft state a new one. The voter has sent nothing since the loss,
+ * and asks *all* other voters for their states.
+ *
+ * If at least half of the voters have a state, the new state keeps all forgotten promises:
+ *
+ * - Every election and every commit has involved one of these voters.
+ * - So no leader has had a term above their highest. This voter takes that term, and counts as
+ *   having voted in it.
+ * - If an entry is committed, or can still be, the most recent of their logs has it. This voter
+ *   takes that log.
+ *
+ * If most voters have no state, no leader can be elected, and all logs may lack committed changes.
+ * The newest cluster map of all members then replaces the log (`stateOfMap`). Each voter derives
+ * the same state from that map, and the voters hold an ordinary election.
+ *
+ * Rejected: letting such a voter vote with an empty or old log. Two of them could elect a leader
+ * that overwrites committed entries.
+ *
+ * @see Liskov and Cowling, "Viewstamped Replication Revisited", 2012, section 4.3.
+ */
 import type { PeerCalls } from '../../base/transport/peer-calls'
-import type { Authority, RaftState, VoterState } from './authority'
+import {
+  type Authority,
+  configurationOf,
+  mapOfLog,
+  type RaftState,
+  stateOfMap,
+  type VoterState,
+} from './authority'
 import type { ClusterView } from './cluster-view'
 import { isOnlyVoter, votersOf } from './voters'
 
 const TIMEOUT_MS = 5_000
-/** More than a node saves in one run. `RollbackDetector` needs a number above all earlier ones. */
-const SAVES_PER_GENERATION = 1e8
+
+type Calls = Pick<PeerCalls, 'call'>
+/** The answers to `voter-state`, by node id. Null: the node has no state. Undefined: no answer. */
+type Answers = Map<string, VoterState | null | undefined>
 
 /**
- * Gives a voter that has lost its Raft state one that keeps all its forgotten promises. It has sent
- * nothing since the loss, and asks *all* other voters:
- *
- * - Each of its votes went to one of them, whose term is at least that of the vote. So it takes the
- *   highest term, and counts as having voted in it.
- * - Each entry that it has acknowledged came from one of them, and each entry that it has committed
- *   is on one of them. If the entry is committed, or can still be, the most recent log has it.
- *
- * Does nothing unless all of them answer. @throws the disk's error.
- * @see Liskov and Cowling, "Viewstamped Replication Revisited", 2012, section 4.3.
+ * Does nothing while a node whose answer is needed is silent.
+ * Silent nodes are left out after `--recover` on any member, or if the loss is accepted.
+ * @param isAccepted Ignored for the only voter, because it cannot even start without acceptance.
+ * @throws the disk's error.
  */
 export async function relearnVotes(
   authority: Authority,
   view: ClusterView,
-  calls: Pick<PeerCalls, 'call'>,
-  generation: number,
+  calls: Calls,
+  isAccepted: boolean | number,
 ): Promise<void> {
   const own = view.map.seats[view.ownIndex]!
-  // The only voter starts only if an operator has accepted the loss. It continues from its map,
-  // once all members have said that they have no newer one.
-  if (isOnlyVoter(view.map, own)) {
-    const next = { epoch: view.map.epoch + 1 }
-    // A silent lane of this machine may come from the same old copy, and wait for the leader's map.
-    const isExcused = (seat: number) => view.isOnOwnMachine(seat) && !view.isOneMachine
-    const ask = (seat: number) =>
-      calls.call(view.peers[seat], 'has-map', next, TIMEOUT_MS).catch(() => !isExcused(seat))
-    const answers = await Promise.all(view.everyone.filter((at) => at !== view.ownIndex).map(ask))
-    const isNewest = answers.every((answer) => answer === false)
-    if (isNewest && authority.hasLostState) await authority.recover(view.map)
-    return
+  const voters = votersOf(view.map)
+  const answers: Answers = new Map([[own, null]])
+  await askVoters(view, calls, voters, answers)
+  const silent = [...answers.keys()].filter((id) => answers.get(id) === undefined)
+  const isMostLost = 2 * voters.filter((id) => answers.get(id) === null).length > voters.length
+  // Another member may have become a voter since this map, or may have recovered.
+  const members = view.map.members.map(({ id }) => id)
+  if (isMostLost || silent.length > 0) await askVoters(view, calls, members, answers)
+  const isForced =
+    (isAccepted === true && !isOnlyVoter(view.map, own)) ||
+    [...answers.values()].some((answer) => answer?.hasRecovered)
+  // A silent lane of this machine may come from the same old copy, and wait for the leader's map.
+  const isExcused = (seat: number) => isForced || (view.isOnOwnMachine(seat) && !view.isOneMachine)
+  if (silent.length > 0 && !isForced) return
+  const states = [...answers.values()].flatMap((answer) => answer?.state ?? [])
+  if (isMostLost && !isComplete(latestOf(states), answers)) {
+    if (!(await isNewestOfAll(view, calls, isExcused))) return
+    states.push(stateOfMap(view.map))
   }
-  const voters = new Set(votersOf(view.map))
-  const states: RaftState[] = []
-  for (const id of voters) {
-    if (id === own || view.seatOf(id) < 0) continue
-    const asked = calls.call(view.peers[view.seatOf(id)], 'voter-state', {}, TIMEOUT_MS)
-    const answer = (await asked.catch(() => null)) as VoterState | null
-    if (answer === null) return
-    states.push(answer.state)
-    for (const further of answer.voters) voters.add(further)
-  }
-  const endOf = ({ entries, snapshot }: RaftState) => entries.at(-1) ?? snapshot
-  const [latest] = states.sort(
-    (a, b) => endOf(b).term - endOf(a).term || endOf(b).index - endOf(a).index,
-  )
+  const latest = latestOf(states)
   if (latest === undefined) return
   const term = Math.max(...states.map((each) => each.term))
-  await authority.adopt({ ...latest, term, vote: own, saves: generation * SAVES_PER_GENERATION })
+  await authority.adopt({ ...latest, term, vote: own })
+}
+
+/** Adds the answers of these members, and of the further voters that the answers name. */
+async function askVoters(
+  view: ClusterView,
+  calls: Calls,
+  ids: readonly string[],
+  answers: Answers,
+): Promise<void> {
+  const ask = async (id: string): Promise<void> => {
+    if (answers.has(id) || view.seatOf(id) < 0) return
+    answers.set(id, undefined)
+    const asked = calls.call(view.peers[view.seatOf(id)], 'voter-state', {}, TIMEOUT_MS)
+    const answer = (await asked.catch(() => undefined)) as VoterState | null | undefined
+    answers.set(id, answer)
+    await askVoters(view, calls, answer?.voters ?? [], answers)
+  }
+  await Promise.all(ids.map(ask))
+}
+
+function latestOf(states: readonly RaftState[]): RaftState | undefined {
+  const endOf = ({ entries, snapshot }: RaftState) => entries.at(-1) ?? snapshot
+  return states.toSorted(
+    (a, b) => endOf(b).term - endOf(a).term || endOf(b).index - endOf(a).index,
+  )[0]
+}
+
+/** Whether most voters of the latest log have a state. That log then has all committed entries. */
+function isComplete(latest: RaftState | undefined, answers: Answers): boolean {
+  if (latest === undefined) return false
+  const { voters, next = voters } = configurationOf(latest)
+  return [voters, next].every((ids) => 2 * ids.filter((id) => answers.get(id)).length > ids.length)
+}
+
+/** Whether all members, except silent ones that are excused, answer that they have no newer map. */
+async function isNewestOfAll(
+  view: ClusterView,
+  calls: Calls,
+  isExcused: (seat: number) => boolean,
+): Promise<boolean> {
+  const next = { epoch: view.map.epoch + 1 }
+  const ask = (seat: number) =>
+    calls.call(view.peers[seat], 'has-map', next, TIMEOUT_MS).catch(() => !isExcused(seat))
+  const answers = await Promise.all(view.everyone.filter((at) => at !== view.ownIndex).map(ask))
+  return answers.every((answer) => answer === false)
+}
+
+/**
+ * Whether most voters of the view's map answer that their logs do not lead to that map. If the map
+ * was committed, they have lost it.
+ */
+export async function haveVotersLostMap(
+  authority: Authority,
+  view: ClusterView,
+  calls: Calls,
+): Promise<boolean> {
+  const voters = votersOf(view.map)
+  const answers: Answers = new Map([[view.map.seats[view.ownIndex]!, authority.voterState]])
+  await askVoters(view, calls, voters, answers)
+  const lacksMap = (id: string): boolean => {
+    const answer = answers.get(id)
+    if (answer === undefined) return false
+    return answer === null || (mapOfLog(answer.state)?.epoch ?? 0) < view.map.epoch
+  }
+  return 2 * voters.filter(lacksMap).length > voters.length
 }

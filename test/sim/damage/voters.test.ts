@@ -1,0 +1,89 @@
+import type { Membership } from '../../../packages/server/src/cluster/topology/membership'
+import { deepOnly } from '../../tiers'
+import { expectWhole, fill } from './operator'
+import { Scene } from './scene'
+
+const indexes = ({ cluster }: Scene) => [...cluster.contactPoints.keys()]
+const authorityOf = ({ cluster }: Scene, node: number) =>
+  (Reflect.get(cluster.node(node), 'membership') as Membership).changes.authority
+
+/** The nodes, with the voters first. */
+function byVote(scene: Scene): number[] {
+  const rank = (node: number) => Number(authorityOf(scene, node).voters.length === 0)
+  return indexes(scene).sort((a, b) => rank(a) - rank(b))
+}
+
+/** Starts the nodes whenever they have stopped, as `cassio node` does. */
+async function supervise(scene: Scene, nodes: readonly number[], ms: number): Promise<void> {
+  const starting = new Set<number>()
+  for (let waited = 0; waited < ms; waited += 1_000) {
+    for (const node of nodes) {
+      if (scene.cluster.isRunning(node) || starting.has(node)) continue
+      starting.add(node)
+      const started = scene.cluster.restart(node).catch(() => {})
+      void started.then(() => starting.delete(node))
+    }
+    await scene.sleep(1_000)
+  }
+}
+
+function remove({ cluster }: Scene, nodes: readonly number[], file: string): void {
+  for (const node of nodes) {
+    cluster.kill(node)
+    cluster.machine(node).disk.unlink(`/data/${file}`)
+  }
+}
+
+function create({ client }: Scene, name: string): Promise<unknown> {
+  return client.keyspaces.create(name, { timeoutMs: 30_000 })
+}
+
+/** Expects that the map can change, and that these nodes then have the same one. */
+async function expectOneMap(scene: Scene, nodes: readonly number[], kept: string): Promise<void> {
+  await create(scene, 'last')
+  await scene.sleep(3_000)
+  const maps = nodes.map((node) => scene.cluster.node(node).context.view!.map)
+  for (const map of maps) expect(map).toEqual(maps[0])
+  expect(maps[0]!.members).toHaveLength(scene.cluster.contactPoints.length)
+  expect(maps[0]!.keyspaces!.map(({ name }) => name)).toContain(kept)
+  expect(nodes.filter((node) => authorityOf(scene, node).isLeader)).toHaveLength(1)
+}
+
+async function prepare(scene: Scene): Promise<number[]> {
+  await fill(scene)
+  await create(scene, 'first')
+  await scene.sleep(2_000)
+  return byVote(scene)
+}
+
+test.each([[2, 3], [3, 3], ...deepOnly([3, 4], [2, 5], [3, 5], [5, 5], [5, 6])] as const)(
+  'voters: %d in a cluster of %d lose their Raft state: they get a leader by themselves',
+  (count, nodes) =>
+    Scene.run(async (scene) => {
+      const all = await prepare(scene)
+      remove(scene, all.slice(0, count), 'raft')
+      await supervise(scene, all, 5_000)
+      await expectOneMap(scene, all, 'first')
+      await expectWhole(scene)
+    }, nodes),
+)
+
+test.each([
+  ['an intact voter', [2]],
+  ['the voter without a state', [1]],
+  ...deepOnly(['a node without a vote', [3]], ['all nodes', [1, 2, 3]]),
+] as const)('voters: most answer, but none leads: --recover on %s removes nobody', (_, chosen) =>
+  Scene.run(async (scene) => {
+    const { cluster } = scene
+    const all = await prepare(scene)
+    const recover = cluster.node(0).epoch
+    cluster.kill(all[0]!)
+    remove(scene, [all[1]!], 'raft')
+    await cluster.restart(all[1]!)
+    await Promise.all(chosen.map((at) => cluster.restart(all[at]!, { recover })))
+    await scene.sleep(30_000)
+    await create(scene, 'second')
+    await cluster.restart(all[0]!)
+    await expectOneMap(scene, all, 'second')
+  }, 4),
+)
