@@ -31,10 +31,15 @@ export function autoCores(
 /**
  * Divides a machine's limits among `count` lanes.
  *
+ * @param advice For an error about too little memory.
  * @returns the options of lane 0, and those of each other lane.
  * @throws CassioError CASSIO_CONFIG if the ports or a given total of memory do not suffice.
  */
-export function divideLimits(given: NodeOptions, count: number): [NodeOptions, NodeOptions] {
+export function divideLimits(
+  given: NodeOptions,
+  count: number,
+  advice = 'Raise --total-memory-bytes, or use fewer --cores.',
+): [NodeOptions, NodeOptions] {
   const cores = LANE_COUNTS.find((each) => each >= count)!
   const whole = parseNodeOptions({ ...given, lane: { index: 0, cores } })
   const nodesOnMachine = clamp('nodesOnMachine', whole.nodesOnMachine * count)
@@ -73,7 +78,7 @@ export function divideLimits(given: NodeOptions, count: number): [NodeOptions, N
   if (source !== 'option') return [first, other]
   throw configError(
     `the memory is too small for ${count} lanes and their supervisor; for each lane, ${problem}`,
-    'Raise --total-memory-bytes, or use fewer --cores.',
+    advice,
   )
 }
 

@@ -1,6 +1,6 @@
 import { readdirSync, rmdirSync, statSync } from 'node:fs'
 import { type Disk, findProcessors, type Logger, messageOf, NodeUsage } from '@cassiopeia/env'
-import { CassioError, FeatureLevel, laneAddress } from '@cassiopeia/protocol'
+import { CassioError, FeatureLevel, laneAddress, machineAddress } from '@cassiopeia/protocol'
 import { type LanePlan, loadLanes, type NodeOptions, parseNodeOptions } from '@cassiopeia/server'
 import { configError } from '../commands/secret'
 import { asJoining, autoCores, divideLimits } from './lane-options'
@@ -69,6 +69,7 @@ export class Machine {
       return undefined
     }
     if (!HAS_LANES) throw configError('the data directory has lanes, which need Node.js on Linux')
+    machine.checkMemberLanes()
     machine.limits = divideLimits(given, machine.count)
     warnOfMounts(given.dataDirectory, logger)
     if (!machine.isMember) machine.recovering = plan.start[1] ?? 0
@@ -82,6 +83,23 @@ export class Machine {
       })
     }
     return machine
+  }
+
+  /** @throws CassioError CASSIO_CONFIG if not even the lanes fit that run with any `--cores`. */
+  private checkMemberLanes(): void {
+    const { start, join } = this.plan
+    const lanes = [...start, ...join.filter((lane) => lane >= this.cores)]
+    if (lanes.length === 1) return
+    const { advertise } = parseNodeOptions(this.given)
+    const address = this.storedAddress
+      ? machineAddress({ address: this.storedAddress, lane: 0 })
+      : advertise
+    const advice =
+      `Lanes ${lanes.join(', ')} are still members, and run whatever --cores says. To drain the ` +
+      'upper ones, start with --cores 1 and without --total-memory-bytes, and type: ' +
+      `cassio members --add ${address}. Once their directories are gone from ` +
+      `${this.given.dataDirectory}/lanes, restart with the limit.`
+    divideLimits(this.given, lanes.length, advice)
   }
 
   /** Reads the directories, erases those of lanes that have left, and updates `plan`. */
