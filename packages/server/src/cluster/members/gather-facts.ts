@@ -1,5 +1,7 @@
+import { sleep, type Timers } from '@cassiopeia/env'
 import { FeatureLevel, type MembersRequest } from '@cassiopeia/protocol'
 import type { NodeSettings } from '../../base/common/options'
+import type { LoopTime } from '../../base/transport/loop-time'
 import type { MemberLoads } from '../gossip/member-loads'
 import type { Membership } from '../topology/membership'
 import {
@@ -10,7 +12,13 @@ import {
 } from './datacenter-survey'
 import { type PlanFacts, parseRequest, usesDatacenters } from './plan/plan-input'
 
+const POLL_MS = 100
+/** A wait for lanes ends this long before the caller's deadline, so that the refusal arrives. */
+const ANSWER_MS = 500
+
 export interface FactSources {
+  readonly timers: Timers
+  readonly time: LoopTime
   readonly settings: Pick<
     NodeSettings,
     'moveBytesPerSecondMax' | 'remoteBytesPerSecondMax' | 'diskReserveBytes'
@@ -35,10 +43,15 @@ export interface GatheredFacts {
  * datacenter lost that still answers.
  */
 export async function gatherFacts(
-  { settings, membership, loads, keyspaceSizes }: FactSources,
+  sources: FactSources,
   survey: DatacenterSurvey,
   requested: MembersRequest,
+  deadlineMs = Number.POSITIVE_INFINITY,
 ): Promise<GatheredFacts> {
+  const { settings, membership, loads, keyspaceSizes } = sources
+  if (membership.view!.map.members.some(({ lane }) => lane !== undefined)) {
+    await awaitLanes(sources, parseRequest(requested), deadlineMs)
+  }
   const { features } = membership
   const view = membership.view!
   const { members, scheme, keyspaces } = view.map
@@ -63,5 +76,29 @@ export async function gatherFacts(
   return {
     facts: { isLive, load: loads.of, bytesPerSecondMax, diskReserveBytes, keyspaceBytes, ...far },
     answers,
+  }
+}
+
+/**
+ * Waits while the request would be refused only because a machine has just started. Its `/ready`
+ * answers before its new lanes have joined, and before the cluster map has its `--cores`.
+ */
+async function awaitLanes(
+  { membership, timers, time }: FactSources,
+  requested: MembersRequest,
+  deadlineMs: number,
+): Promise<void> {
+  const planner = require('./plan/plan-members') as typeof import('./plan/plan-members')
+  const startedMs = time.refresh()
+  while (time.refresh() + ANSWER_MS < deadlineMs && !membership.changes.authority.isClosed) {
+    const view = membership.view!
+    try {
+      planner.plannedMembers(view.map, requested, { isLive: (seat) => view.isLive(seat) })
+      return
+    } catch (error) {
+      // The caller plans again, and reports the error.
+      if (!(error instanceof planner.EarlyRefusal) || time.nowMs >= startedMs + error.waitMs) return
+    }
+    await sleep(timers, POLL_MS)
   }
 }

@@ -1,5 +1,6 @@
 import { WEIGHT_MAX } from '@cassiopeia/placement'
 import {
+  CassioError,
   type ClusterMap,
   type ClusterMember,
   laneAddress,
@@ -52,6 +53,21 @@ export function plannedMembers(
     draft.set(node, 'place', { datacenter, ...(rack !== undefined && { rack }) })
   }
   return { members: [...draft.members.values()], dead: draft.dead, heirs: draft.heirs }
+}
+
+/** How long a request waits for lanes to join. Nodes forward a request for at most 10 s. */
+const JOINING_LANES_MS = 8_000
+/** How long it waits for a restarted machine to announce another `--cores`. */
+const NEW_CORES_MS = 2_000
+
+/** A refusal that may pass within `waitMs`, if the machine has only just started. */
+export class EarlyRefusal extends CassioError {
+  constructor(
+    message: string,
+    readonly waitMs: number,
+  ) {
+    super('CASSIO_REFUSED', message)
+  }
 }
 
 type MachineTest = (machine: NamedMachine) => boolean
@@ -124,7 +140,10 @@ class MembersDraft {
     const applies: MachineTest = (machine) => isDue(machine) && this.ownsAddress(machine)
     for (const machine of this.find(name, this.ownsAddress, applies)) {
       this.claim(machine.lanes, 'add')
-      if (!isDue(machine)) throw refuse(`${machine.address} has its share already`)
+      if (!isDue(machine)) {
+        const waitMs = machine.lanes[0]!.lane === undefined ? 0 : NEW_CORES_MS
+        throw new EarlyRefusal(`${machine.address} has its share already`, waitMs)
+      }
       this.share(machine, settingsOf(machine.lanes))
     }
   }
@@ -173,7 +192,8 @@ class MembersDraft {
   private share({ lanes, address }: NamedMachine, settings: Partial<ClusterMember>): void {
     const wanted = wantedLanes(this.map, lanes)
     if (wanted.includes(undefined)) {
-      throw refuse(this.whyMissing(address, wanted.indexOf(undefined)))
+      const waitMs = lanes.some(this.answers) ? JOINING_LANES_MS : 0
+      throw new EarlyRefusal(this.whyMissing(address, wanted.indexOf(undefined)), waitMs)
     }
     const current = currentLanes(this.map, lanes)
     for (const member of lanes) {
