@@ -1,5 +1,13 @@
 import { once } from 'node:events'
-import { existsSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  existsSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { connect, createServer } from 'node:net'
 import { join } from 'node:path'
 import { parseAddress } from '@cassiopeia/protocol'
@@ -54,6 +62,31 @@ onLinux('supervisor: one machine', () => {
     const starts = () => machine.log.filter(({ lane, event }) => lane && event === 'listening')
     await until('the lane listens again', () => starts().length === 2)
     expect(machine.lanePids()[0]).toBe(first)
+  })
+
+  deepTest('a lane hangs: the status names it, and it alone starts again', async () => {
+    await cluster.untilShared()
+    const [first, second] = machine.lanePids()
+    const client = await cluster.client()
+    const { address } = client.clusterMap().members.find(({ lane }) => lane === 0)!
+    process.kill(second!, 'SIGSTOP')
+    await until('the status names the lane', async () =>
+      (await client.status(address)).problems.some(({ message }) => /^lane 1 /.test(message)),
+    )
+    await until('the lane is killed', () => !isAlive(second!))
+    await cluster.untilShared()
+    expect(machine.lanePids()[0]).toBe(first)
+    await client.disconnect()
+  })
+
+  deepTest('the whole machine is suspended: no lane is killed', async () => {
+    const pids = machine.lanePids()
+    process.kill(-machine.pid, 'SIGSTOP')
+    const endMs = performance.now() + 35_000
+    await until('a hung lane would be killed', () => performance.now() > endMs)
+    process.kill(-machine.pid, 'SIGCONT')
+    await cluster.untilShared()
+    expect(machine.lanePids()).toEqual(pids)
   })
 
   test('kill -9: stopped and starting lanes end too, and the next start serves TLS', async () => {
@@ -117,6 +150,43 @@ onLinux('supervisor: members', () => {
       const lanes = () => existsSync(join(machine.directory, 'lanes'))
       await until('only members have directories', () => lanes() === cores > 1)
     }
+  })
+
+  test('a machine is added as soon as it is ready: the change waits for its lanes', async () => {
+    cluster = await startMachines({ count: 1, cores: 1 })
+    const client = await cluster.client()
+    const { address } = await cluster.join({ cores: 2 })
+    await client.members({ action: 'change', change: { add: [address] } })
+    await cluster.untilShared()
+    expect((await client.status()).members).toHaveLength(3)
+  })
+
+  deepTest('too little memory for the lanes that are members: the advice works', async () => {
+    cluster = await startMachines({ count: 1 })
+    const machine = cluster.machines[0]!
+    const flags = ['--total-memory-bytes', '600MiB']
+    await (await cluster.client()).set('kept', 'yes')
+    await machine.stop()
+    machine.start({ cores: 1, flags })
+    expect(await machine.exited).toBe(2)
+    const advice = /Lanes 0, 1 .* --cores 1 and without --total-memory-bytes.* --add (\S+)\. /
+    const [, address] = advice.exec(machine.log.at(-1)!.advice)!
+    await machine.restart({ flags: [] })
+    await change('--add', address!)
+    await until('the directory is gone', () => !existsSync(join(machine.directory, 'lanes/1')))
+    await machine.restart({ flags })
+    expect(String(await (await cluster.client()).get('kept'))).toBe('yes')
+  })
+
+  deepTest("the lanes' program is gone: the node ends with exit code 3", async () => {
+    cluster = new Machines({ count: 1 })
+    const [machine, program] = [cluster.machines[0]!, join(cluster.directory, 'cassio.js')]
+    symlinkSync(join(__dirname, '../../packages/cli/bin/cassio.js'), program)
+    machine.start({ command: [process.execPath, program] })
+    await cluster.untilShared()
+    rmSync(program)
+    process.kill(machine.lanePids()[1]!, 'SIGKILL')
+    expect(await machine.exited).toBe(3)
   })
 
   deepTest('a drained machine joins again with --rejoin, and ends without', async () => {

@@ -6,6 +6,8 @@ export interface LaneStart {
   readonly type: 'start'
   readonly options: NodeOptions
   readonly logLevel: string
+  /** Absent if the supervisor is of an earlier release, which would misread a heartbeat. */
+  readonly heartbeatMs?: number
 }
 
 /** A lane answers 'offer' and 'socket' with 'ready', unless it has stopped listening. */
@@ -16,5 +18,6 @@ export type FromLane =
   /** The address on which the lane listens. It may advertise another. */
   | { readonly type: 'bound'; readonly address: string }
   | { readonly type: 'ready' }
+  | { readonly type: 'heartbeat' }
   /** A connection that the supervisor had passed has ended. */
   | { readonly type: 'closed' }

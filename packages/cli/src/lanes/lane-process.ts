@@ -6,6 +6,7 @@ import type { NodeLog } from '../commands/node-log'
 import { ExitCode } from '../process/exit-codes'
 import { ownArguments } from '../process/restart'
 import { exitCodeOf } from '../process/signals'
+import { HangWatch, HEARTBEAT_MS, mainThreadState } from './hang-watch'
 import type { FromLane, LaneStart, ToLane } from './lane-messages'
 
 /** A lane that has not answered for this long gets no connections until it answers. */
@@ -36,6 +37,7 @@ export class LaneProcess {
   left: (FromLane & { type: 'left' }) | undefined
   error: Error | undefined
   isSilent = false
+  private readonly hangs = new HangWatch(() => mainThreadState(this.child.pid!))
   private passed = 0
   private readonly waiting: UnreadSocket[] = []
   /** Set while the lane owes an answer. */
@@ -68,7 +70,14 @@ export class LaneProcess {
       if (/^\{"level".*\}$/s.test(line)) log.writeLine(`${line.slice(0, -1)},"lane":${index}}\n`)
       else if (line !== '') log.logger.error('output of a lane', { lane: index, text: line })
     })
-    child.send(start, () => {})
+    child.send({ ...start, heartbeatMs: HEARTBEAT_MS }, () => {})
+    const watch = setInterval(() => {
+      if (!this.hangs.check(this.listening !== undefined)) return
+      clearInterval(watch)
+      log.logger.error('a lane hangs, and is killed', { lane: index })
+      child.kill('SIGKILL')
+    }, HEARTBEAT_MS)
+    child.once('exit', () => clearInterval(watch))
   }
 
   get connections(): number {
@@ -93,6 +102,8 @@ export class LaneProcess {
   }
 
   private onMessage(message: FromLane): void {
+    this.hangs.onHeartbeat()
+    if (message.type === 'heartbeat') return
     if (message.type === 'ready') this.onReady()
     else if (message.type === 'bound') this.bound = message.address
     else if (message.type === 'closed') this.passed -= 1

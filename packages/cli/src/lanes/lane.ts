@@ -3,13 +3,16 @@ import { once } from 'node:events'
 import { formatAddress, type Logger, loadPassedSockets, type Network } from '@cassiopeia/env'
 import type { FromLane, LaneStart, ToLane } from './lane-messages'
 
+const send = (message: FromLane) => process.send!(message, () => {})
+
 /** Waits for the lane's settings. From now on, this process ends when the supervisor does. */
 export async function meetSupervisor(): Promise<LaneStart> {
   // A killed supervisor means a killed node. An orderly stop would keep the next start waiting.
   const die = () => process.kill(process.pid, 'SIGKILL')
   process.on('disconnect', die)
   if (!process.connected) die()
-  const [start] = await once(process, 'message')
+  const [start] = (await once(process, 'message')) as [LaneStart]
+  if (start.heartbeatMs) setInterval(() => send({ type: 'heartbeat' }), start.heartbeatMs).unref()
   return start
 }
 
@@ -17,7 +20,6 @@ export async function meetSupervisor(): Promise<LaneStart> {
 export function laneNetwork(logger: Logger): Network {
   const { ReceivingNetwork } = loadPassedSockets()
   const network = new ReceivingNetwork(logger)
-  const send = (message: FromLane) => process.send!(message, () => {})
   network.onListen = (address) => send({ type: 'bound', address: formatAddress(address) })
   process.on('message', ({ type }: ToLane, handle) => {
     if (type === 'socket' && handle) network.receive(handle, () => send({ type: 'closed' }))

@@ -6,6 +6,7 @@
  * - `lane-options.ts` divides the machine's limits.
  * - `lane-process.ts` and `lane.ts` are the two ends of the channel to a lane.
  * - `spread.ts` chooses a lane for each connection, and `after-exit.ts` judges a lane's end.
+ * - `hang-watch.ts` decides whether a silent lane hangs.
  * - `orphan-guard.ts` kills the lanes if the supervisor is killed.
  */
 import {
@@ -64,6 +65,7 @@ export class Supervisor implements LaneOwner {
   /** The lanes that the cluster has removed, and whose directories do not show that yet. */
   private readonly departed = new Map<number, LaneProcess>()
   private readonly retries = new Map<number, { failures: number; atMs: number }>()
+  private readonly failedStarts = new Map<number, number>()
   private readonly guard = new OrphanGuard()
   private readonly rest = new Sleeper(new NodeTimers())
   private readonly spread: Spread
@@ -221,11 +223,15 @@ export class Supervisor implements LaneOwner {
     const failures = ranMs > RESTART_MS_MAX ? 0 : (this.retries.get(index)?.failures ?? 0)
     // An earlier error has its own exit code, which also weighs the system's cause.
     const isPermanent = lane.listening !== undefined && startExitCode(error) === ExitCode.error
+    const isRefused = lane.left !== undefined || systemCode(error) === 'CASSIO_REFUSED'
+    const failedStarts = lane.formed || isRefused ? 0 : (this.failedStarts.get(index) ?? 0) + 1
+    this.failedStarts.set(index, failedStarts)
     const action = afterExit({
       index,
       code,
       failures,
-      isRefused: lane.left !== undefined || systemCode(error) === 'CASSIO_REFUSED',
+      failedStarts,
+      isRefused,
       rejoins: this.machine.given.rejoin === true,
       isServing: this.listener !== undefined,
       needsOperator: isPermanent || systemCode(error) === 'CASSIO_ADDRESS_IN_USE',

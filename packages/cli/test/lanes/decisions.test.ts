@@ -70,6 +70,8 @@ test('spread: connections take turns', () => {
 test.each([
   [{ failures: 9 }, 'restart'],
   [{ index: 3, needsOperator: true, failures: 2 }, 'end'],
+  [{ index: 1, failedStarts: 7 }, 'restart'],
+  [{ index: 1, failedStarts: 8 }, 'end'],
   [{ code: 0 }, 'restart'],
   [{ index: 1, code: 2 }, 'end'],
   [{ index: 1, code: 2, isRefused: true }, 'depart'],
@@ -80,5 +82,5 @@ test.each([
   [{ isServing: false, failures: 2 }, 'end'],
 ])('a lane has ended: %j: %s', (exit, action) => {
   const usual = { index: 0, code: 3, failures: 0, isRefused: false, rejoins: false }
-  expect(afterExit({ ...usual, isServing: true, ...exit })).toBe(action)
+  expect(afterExit({ ...usual, failedStarts: 0, isServing: true, ...exit })).toBe(action)
 })

@@ -110,8 +110,9 @@ function nodeDown(
       node: address,
       message: `lane ${lane.lane} of ${machineAddress(lane)} does not answer, but other lanes do`,
       advice:
-        "Read the machine's log, and check that the lane's port is open. If the lane has lost " +
-        'its data, cassio members shows the command.',
+        "If it hangs, its supervisor restarts it after 30 s. Otherwise read the machine's log, " +
+        "and check that the lane's port is open. If the lane has lost its data, cassio members " +
+        'shows the command.',
     }
   }
   // The usual advice applies if the node is alone in its datacenter and no quorum depends on it.

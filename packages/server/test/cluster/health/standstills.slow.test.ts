@@ -1,5 +1,6 @@
 import { CassioClient } from '@cassiopeia/client'
 import type { ProblemKind } from '@cassiopeia/protocol'
+import { deepOnly } from '../../../../../test/tiers'
 import { startCluster } from '../../../src'
 import type { NodeParts } from '../../../src/node/node-parts'
 
@@ -144,7 +145,11 @@ test('rebuild: another replica is down: it is reported until that node is starte
 })
 
 test.each([
-  ['two nodes have lost their replicas', 3, () => loseReplicas(0).then(() => loseReplicas(1))],
+  ...deepOnly<[string, number, () => Promise<void>]>([
+    'two nodes have lost their replicas',
+    3,
+    () => loseReplicas(0).then(() => loseReplicas(1)),
+  ]),
   [
     'the last other replica has a damaged block',
     3,
