@@ -144,17 +144,13 @@ test('rebuild: another replica is down: it is reported until that node is starte
   expect(await problemsOf(1)).toEqual([])
 })
 
-test.each([
-  ...deepOnly<[string, number, () => Promise<void>]>([
-    'two nodes have lost their replicas',
-    3,
-    () => loseReplicas(0).then(() => loseReplicas(1)),
-  ]),
-  [
-    'the last other replica has a damaged block',
-    3,
-    () => damageBlock(1).then(() => loseReplicas(0)),
-  ],
+type Stall = [situation: string, nodes: number, damage: () => Promise<void>]
+
+test.each<Stall>([
+  ...deepOnly<Stall>(
+    ['two nodes have lost their replicas', 3, () => loseReplicas(0).then(() => loseReplicas(1))],
+    ['another replica has a damaged block', 3, () => damageBlock(1).then(() => loseReplicas(0))],
+  ),
   ['the only replica has a damaged block', 1, () => damageBlock(0)],
 ])('rebuild: %s: following the advice ends the problem', async (_, nodes, damage) => {
   await connect(nodes)
