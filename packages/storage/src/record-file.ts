@@ -1,4 +1,4 @@
-import { type Disk, isDiskFull, parentOf, unlessMissing } from '@cassiopeia/env'
+import { type Disk, isDiskFull, parentOf, systemCode, unlessMissing } from '@cassiopeia/env'
 import { CassioError, crc32 } from '@cassiopeia/protocol'
 import { removeIfThere, syncDirectory, syncFile } from './file-operations'
 import { watermarksOf } from './watermarks'
@@ -61,7 +61,45 @@ export async function writeRecord(
   disk: Disk,
   path: string,
   payload: Buffer,
-  { isSynced = true, version = VERSION }: RecordOptions = {},
+  options: RecordOptions = {},
+): Promise<void> {
+  const watermarks = watermarksOf(disk)
+  if (watermarks?.of(path) === undefined) return replaceFile(disk, path, payload, options)
+  const copy = { payload: Buffer.from(payload), version: options.version ?? VERSION }
+  const restoring = watermarks.records.get(path)?.restoring
+  watermarks.records.delete(path)
+  if (restoring !== undefined) await restoring
+  await replaceFile(disk, path, copy.payload, options)
+  watermarks.records.set(path, copy)
+}
+
+/**
+ * Reads all watermarked records, and writes the damaged ones again from memory. The records' owners
+ * may write meanwhile. Wait for the promise before the next call.
+ * @param onDamage Called for each damaged record, with the disk's error if it is still damaged.
+ */
+export async function restoreRecords(
+  disk: Disk,
+  onDamage: (path: string, damage: string, failure?: unknown) => void,
+): Promise<void> {
+  const watermarks = watermarksOf(disk)
+  for (const [path, copy] of [...(watermarks?.records ?? [])]) {
+    const damage = await unlessMissing(disk.readFile(path)).then(
+      (bytes) => (bytes ? damageSince(bytes, watermarks!.of(path)?.[0]) : 'it is missing'),
+      (error) => (systemCode(error) === 'EIO' ? 'it cannot be read' : undefined),
+    )
+    if (damage === undefined || watermarks!.records.get(path) !== copy) continue
+    copy.restoring = replaceFile(disk, path, copy.payload, copy).catch((error) => error)
+    onDamage(path, damage, await copy.restoring)
+    copy.restoring = undefined
+  }
+}
+
+async function replaceFile(
+  disk: Disk,
+  path: string,
+  payload: Buffer,
+  { isSynced = true, version = VERSION }: RecordOptions,
 ): Promise<void> {
   if (payload.length > RECORD_BYTES_MAX) {
     throw new RangeError(`a record holds up to ${RECORD_BYTES_MAX} bytes, not ${payload.length}`)
@@ -106,13 +144,22 @@ export async function damageOfRecord(disk: Disk, path: string): Promise<string |
   const [known] = watermarks?.of(path) ?? []
   watermarks?.note(path, [])
   if (bytes === undefined) return known === undefined ? undefined : 'it is missing'
+  const damage = damageSince(bytes, known)
+  if (damage !== undefined) return damage
+  watermarks?.note(path, [bytes.readUInt16BE(COUNTER_AT)])
+  const copy = { payload: bytes.subarray(HEADER_BYTES), version: bytes.readUInt16BE(4) }
+  watermarks?.records.set(path, copy)
+  return undefined
+}
+
+/** @param known The counter that the file has had at least. */
+function damageSince(bytes: Buffer, known: number | undefined): string | undefined {
   const damage = damageOf(bytes)
   if (damage !== undefined) return damage
   const counter = bytes.readUInt16BE(COUNTER_AT)
   const writesSince = (counter - (known || counter) + COUNTER_MAX) % COUNTER_MAX
-  if (counter !== 0 && writesSince > COUNTER_MAX / 2) return 'it is an earlier version of itself'
-  watermarks?.note(path, [counter])
-  return undefined
+  const isEarlier = counter !== 0 && writesSince > COUNTER_MAX / 2
+  return isEarlier ? 'it is an earlier version of itself' : undefined
 }
 
 function damageOf(bytes: Buffer): string | undefined {

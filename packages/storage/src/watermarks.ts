@@ -12,6 +12,8 @@ export type Watermark = readonly number[]
 export class Watermarks {
   /** Rises with each change. */
   changes = 0
+  /** By path. A record has no copy while it is written, or after its write has failed. */
+  readonly records: Map<string, RecordCopy> = new Map()
 
   /** @param byName The watermarks by their paths within `directory`. */
   constructor(
@@ -38,6 +40,14 @@ export class Watermarks {
   private nameOf(path: string): string {
     return path.slice(this.directory.length + 1)
   }
+}
+
+/** What a watermarked record file holds. */
+export interface RecordCopy {
+  readonly payload: Buffer
+  readonly version: number
+  /** Set while `restoreRecords` writes the file. Other writes wait for it. Never rejects. */
+  restoring?: Promise<unknown> | undefined
 }
 
 /** Carries the watermarks to all code that writes into a node's data directory. */

@@ -211,6 +211,27 @@ export function footerCrc(footer: Buffer): number {
   return crc32(footer.subarray(0, FOOTER_CRC_AT))
 }
 
+/** Reads a footer without the manifest. @returns undefined if it is damaged, or of a later format. */
+export function readFooterInfo(
+  bytes: Buffer,
+): (Omit<TableInfo, 'first' | 'last' | 'values'> & { readonly seed: number }) | undefined {
+  if (bytes.length !== FOOTER_BYTES) return undefined
+  const info = {
+    kind: bytes[6] as TableKind,
+    number: bytes.readUIntBE(8, 6),
+    blocks: bytes.readUInt32BE(36),
+    cells: bytes.readUInt32BE(40),
+    cellBytes: bytes.readUIntBE(44, 6),
+    minStamp: Buffer.from(bytes.subarray(50, 50 + STAMP_BYTES)),
+    maxStamp: Buffer.from(bytes.subarray(66, 66 + STAMP_BYTES)),
+    halfExpiredMs: bytes.readUIntBE(82, 6),
+    bytes: bytes.readUInt32BE(88),
+    footerCrc: footerCrc(bytes),
+  }
+  const { layout } = decodeFooter(bytes, info)
+  return layout && { ...info, ...(layout.version === 2 && { format: 2 }), seed: layout.seed }
+}
+
 /** The contents of a footer, or what is wrong with it. */
 export type FooterReading =
   | { readonly layout: TableLayout; readonly fault?: undefined }
@@ -219,7 +240,10 @@ export type FooterReading =
 /**
  * Reads the footer of the table that `info` describes. A valid footer of another table is a fault.
  */
-export function decodeFooter(bytes: Buffer, info: TableInfo): FooterReading {
+export function decodeFooter(
+  bytes: Buffer,
+  info: Pick<TableInfo, 'number' | 'bytes' | 'footerCrc'>,
+): FooterReading {
   if (bytes.readUInt32BE(0) !== FOOTER_MAGIC) return { fault: 'it has no table footer' }
   const crc = footerCrc(bytes)
   if (bytes.readUInt32BE(FOOTER_CRC_AT) !== crc) return { fault: 'the footer fails its checksum' }
