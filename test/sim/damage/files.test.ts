@@ -13,7 +13,7 @@ const KINDS: Readonly<Record<string, 'replicas' | 'blocks' | 'votes' | 'its id' 
   'tables/N.table': 'blocks',
   'tables/N.values': 'blocks',
   raft: 'votes',
-  identity: 'its id',
+  identity: '',
   'cluster-map': '',
   clock: '',
   'clock.entries': '',
@@ -46,13 +46,9 @@ test.each(CASES)('damage: %s, %s: no wrong answer, and the node repairs itself',
     const path = paths.findLast((each) => kindOf(each) === kind && !each.endsWith('.aside'))!
     damageFile(scene.disk, path, damage, scene.older, 0.3)
     const error = await scene.restart()
-    if (kind === 'identity' && damage !== 'older') {
-      expect(error).toMatchObject({ advice: expect.stringContaining('cassio members --replace') })
-      return
-    }
     expect(error).toBeUndefined()
     await scene.expectRepair()
-    expect(scene.lost).toBe(kind === 'identity' ? '' : KINDS[kind])
+    expect(scene.lost).toBe(KINDS[kind])
     if (damage === 'flip' && KINDS[kind] !== '') {
       expect(scene.disk.paths().some((each) => each.startsWith(`${path}.damaged-`))).toBe(true)
     }

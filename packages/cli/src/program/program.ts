@@ -44,6 +44,7 @@ export function makeProgram(args: readonly string[], io: Io, finish: Finish): Co
   addCluster(program, io, finish)
   addShell(program, io, finish)
   addScaler(program, io, finish)
+  addSalvage(program, io, finish)
   for (const [title, verbs] of Object.entries(otherGroups)) addVerbs(title, verbs)
   program.commandsGroup('Security:')
   addSecret(program, io, finish)
@@ -266,6 +267,25 @@ function addScaler(program: Command, io: Io, finish: Finish): void {
       finish(await runScaler(flags, io))
     })
   addConnectOptions(command)
+}
+
+function addSalvage(program: Command, io: Io, finish: Finish): void {
+  program
+    .command('salvage')
+    .summary("recover a stopped node's data after the loss of its manifest")
+    .description(
+      'Makes a new manifest from the SSTables, value files and commit log of a node and its ' +
+        'lanes, and says what may be missing or may have come back. It deletes no data, and may ' +
+        'be repeated after a crash. Exit code 1 means that there was nothing to salvage.',
+    )
+    .argument('<DIRECTORY>', "the node's data directory")
+    .option('--set-aside', 'also take back the files named NAME.damaged-TIME')
+    .option('--json', 'print one line of JSON')
+    .addHelpText('after', '\nExample:\n  cassio salvage /var/lib/cassiopeia\n')
+    .action(async (directory: string, flags) => {
+      const { runSalvage } = require('../commands/salvage') as typeof import('../commands/salvage')
+      finish(await runSalvage(directory, flags, io))
+    })
 }
 
 function addSecret(program: Command, io: Io, finish: Finish): void {

@@ -1,4 +1,5 @@
-import type { CellStore } from '@cassiopeia/storage'
+import { messageOf } from '@cassiopeia/env'
+import { type CellStore, restoreRecords } from '@cassiopeia/storage'
 import type { PeerCalls } from '../base/transport/peer-calls'
 import type { Finding } from '../cluster/health/own-problems'
 import type { Authority } from '../cluster/topology/authority'
@@ -7,9 +8,18 @@ import { relearnVotes } from '../cluster/topology/lost-votes'
 import type { RepairState } from '../replication/repair/repair-state'
 import type { LocalReplica } from '../replication/replica/local-replica'
 import type { ReplicaDamage } from '../replication/streaming/mover-ports'
-import { type DirectoryCheck, type Loss, ownPartitions, without } from './directory-check'
+import {
+  type DirectoryCheck,
+  hasOnlyCopy,
+  type Loss,
+  ownPartitions,
+  without,
+} from './directory-check'
 
 const LOG_EVERY_MS = 10_000
+/** The record files are checked this often, and more often where their loss would cost data. */
+const RECORDS_EVERY_MS = 3_600_000
+const ONLY_COPY_RECORDS_EVERY_MS = 60_000
 
 export interface SelfRepairParts {
   readonly check: DirectoryCheck
@@ -41,6 +51,9 @@ export class SelfRepair {
   private hasBlockDamage = true
   private loggedMs = Number.NEGATIVE_INFINITY
   private working: Promise<void> | undefined
+  private checking: Promise<void> = Promise.resolve()
+  private checkedMs: number | undefined
+  private isClosed = false
 
   constructor(private readonly parts: SelfRepairParts) {}
 
@@ -114,9 +127,30 @@ export class SelfRepair {
     this.hasBlockDamage = true
   }
 
-  /** Called once a second. It costs nothing without damage. */
+  /** Writes damaged record files again from memory. Never rejects. */
+  checkRecords(): Promise<void> {
+    if (this.isClosed) return this.checking
+    const { disk, logger } = this.parts.check.ports
+    this.checking = this.checking.then(() =>
+      restoreRecords(disk, (path, damage, failure) => {
+        const outcome = failure ? `cannot be written: ${messageOf(failure)}` : 'was written again'
+        logger.error(`a damaged file ${outcome}`, { path, damage, advice: 'Check the disk.' })
+      }),
+    )
+    return this.checking
+  }
+
+  /** Called once a second. */
   tick(nowMs: number, authority: Authority, generation: number): void {
     const { view } = this
+    this.checkedMs ??= nowMs
+    const sinceMs = nowMs - this.checkedMs
+    if (view !== undefined && sinceMs >= ONLY_COPY_RECORDS_EVERY_MS) {
+      if (sinceMs >= RECORDS_EVERY_MS || hasOnlyCopy(view)) {
+        this.checkedMs = nowMs
+        void this.checkRecords()
+      }
+    }
     const isNeeded = this.hasBlockDamage || this.parts.check.record.losses.length > 0
     if (view === undefined || !isNeeded) return
     // After a failure, the next tick tries again.
@@ -134,6 +168,9 @@ export class SelfRepair {
    */
   async close(oldCopy: boolean): Promise<boolean> {
     await this.working
+    const checked = this.checkRecords()
+    this.isClosed = true
+    await checked
     if (!oldCopy) return false
     const losses = ['replicas', 'votes', 'map', 'starts'] as const
     const saved = this.parts.check.save({ losses, cause: 'its data directory is an old copy' })

@@ -1,6 +1,8 @@
 import { type Disk, unlessMissing } from '@cassiopeia/env'
 import { removeIfThere, syncDirectory } from '@cassiopeia/storage'
 
+/** An operator creates this file to make one start trust whatever can be read. */
+export const ACCEPT_FILE = 'accept-damage'
 /** Once the data is whole again, the newest files that fit into these limits are kept. */
 const BYTES_MAX = 1024 ** 3
 const FILES_MAX = 256

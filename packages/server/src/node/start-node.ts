@@ -31,3 +31,8 @@ export async function startNode(options: NodeOptions): Promise<Node> {
 export function loadLanes(): typeof import('./lane-directories') {
   return require('./lane-directories')
 }
+
+/** Loads the code of `cassio salvage`. */
+export function loadSalvage(): typeof import('./salvage') {
+  return require('./salvage')
+}

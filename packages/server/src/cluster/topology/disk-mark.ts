@@ -186,16 +186,25 @@ export class DiskMark {
   }
 }
 
+/** The node that wrote the record `mark`. A `mark.recent` may be left from a former node. */
+export async function readMarkedId(disk: Disk, path: string): Promise<string | undefined> {
+  return (await readAnyMark(disk, path))?.nodeId
+}
+
 /** Ignores the record of a former node: a `rejoin` of release 0.5.0 leaves `mark.recent` behind. */
 async function readMark(
   disk: Disk,
   path: string,
   nodeId: string | undefined,
 ): Promise<MarkRecord | undefined> {
+  const record = await readAnyMark(disk, path)
+  return (record?.nodeId ?? nodeId) === nodeId ? record : undefined
+}
+
+async function readAnyMark(disk: Disk, path: string): Promise<MarkRecord | undefined> {
   const bytes = await readRecord(disk, path).catch((error: CassioError) => {
     if (error.code !== 'CASSIO_CORRUPT') throw error
     return undefined
   })
-  const record = bytes && (unpack(bytes) as MarkRecord)
-  return (record?.nodeId ?? nodeId) === nodeId ? record : undefined
+  return bytes && (unpack(bytes) as MarkRecord)
 }
