@@ -1,3 +1,4 @@
+import { systemCode } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
 
 const NOT_OURS =
@@ -11,9 +12,16 @@ const ADVICE: Readonly<Record<string, string>> = Object.freeze({
   EMFILE: 'Raise how many files this process may open: ulimit -n, or LimitNOFILE under systemd.',
 })
 
-/** Turns a system error into a CassioError for callers. Returns other errors as they are. */
+/**
+ * Turns a system error into a CassioError for callers, and adds advice to a store's error that has
+ * such a cause. Returns other errors as they are.
+ */
 export function asDiskFailure(error: unknown, what: string): unknown {
-  const { code, message } = error as NodeJS.ErrnoException
+  const { code, message, cause } = error as NodeJS.ErrnoException
+  const ofCause = code === 'CASSIO_STORAGE' ? ADVICE[String(systemCode(cause))] : undefined
+  if (ofCause !== undefined) {
+    return new CassioError('CASSIO_STORAGE', message, { advice: ofCause }, { cause })
+  }
   const isSystemError = !(error instanceof CassioError) && /^E[A-Z0-9]+$/.test(String(code))
   if (!isSystemError) return error
   const advice = ADVICE[String(code)]

@@ -53,6 +53,6 @@ export function checkMember(
 }
 
 export function removedError(epoch: number): CassioError {
-  const message = `this node was removed from the cluster at epoch ${epoch}: to join again, start it with an empty directory`
+  const message = `this node was removed from the cluster at epoch ${epoch}: to join again, start it with an empty directory and --join`
   return new CassioError('CASSIO_REFUSED', message)
 }

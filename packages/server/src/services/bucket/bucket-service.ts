@@ -54,7 +54,7 @@ export interface BucketServiceParts {
 
 interface Failure {
   readonly message: string
-  readonly advice: string | undefined
+  readonly advice: string
 }
 
 /**
@@ -145,10 +145,9 @@ export class BucketService {
   /** The most urgent problem of this node; undefined if it has none. */
   problem(view: ClusterView, nowMs: number): Pick<Finding, 'message' | 'advice'> | undefined {
     const { agreement, readFailure, moveFailure } = this
-    const advice = "Check the bucket, and this node's AWS_ variables. The node keeps trying."
     const report = (what: string, failure: Failure) => ({
       message: `${what}: ${failure.message}`.slice(0, REASON_LENGTH_MAX),
-      advice: failure.advice ?? advice,
+      advice: failure.advice,
     })
     if (readFailure !== undefined && nowMs - readFailure.atMs < READ_FAILURE_MS) {
       return report('downloads fail', readFailure)

@@ -131,7 +131,7 @@ export class RowSweeper {
     const message = `deleted and expired rows have waited ${waited} for the sweep`
     let advice = 'Start the nodes that are down, and run cassio repair. The log may have a reason.'
     if (!settings.antiEntropy)
-      advice = 'The sweep needs repair. Switch it on, or run cassio repair.'
+      advice = 'The sweep needs repair. Switch it on, or run cassio repair regularly.'
     else if (isSlow) advice = 'The sweep is too slow for this load. Add nodes.'
     return [{ kind: 'sweep-behind', node: settings.advertise, message, advice }]
   }
