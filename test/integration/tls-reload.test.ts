@@ -9,6 +9,7 @@ import {
   NODE,
   Openssl,
 } from '../../packages/env/test/node/tls/openssl'
+import { heed } from '../advice/heed'
 import { deepTest } from '../tiers'
 import { SECRET, startWithFiles } from './certificate-world'
 import { Cleanup } from './world'
@@ -156,6 +157,10 @@ describeWithOpenssl('tls reload', () => {
       expect(await world.reload(files)).toEqual({ isChanged: true })
       const { problems, tls } = world.node.reports.status()
       expect(problems!.map((each) => each.message).join()).toMatch(message)
+      // The last files renew one CA, and remove the other.
+      for (const { advice } of problems!) {
+        heed('Renew or replace that CA in the files of …, or remove it if it is unused.', advice)
+      }
       expect([tls!.expiresAtMs, tls!.caExpiresAtMs!].map(daysUntil)).toEqual(days)
     }
     await world.reload({ ca: 'nothing' })

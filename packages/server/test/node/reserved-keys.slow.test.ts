@@ -13,6 +13,7 @@ import {
   WriteMode,
 } from '@cassiopeia/protocol'
 import { Visit } from '@cassiopeia/storage'
+import { heed } from '../../../../test/advice/heed'
 import { takeCut } from '../../../backup/src'
 import type { SimulatedCluster } from '../../src'
 import { LevelRaiser } from '../../src/cluster/members/feature-level-raiser'
@@ -177,6 +178,7 @@ test('reserved keys: an upgrade: they hold the level back until they are renamed
 
     const [taken, ...free] = KEYS.map(renamedKey) as [Buffer, Buffer, Buffer]
     await cluster.run(client.set(taken, 'another'))
+    heed('Restart it with --rename-reserved-keys.', problemsOf(cluster, 1)[0]!.advice)
     await cluster.run(cluster.restart(0, RENAMING))
     await cluster.advance(15_000)
     for (const key of free) expect(await cluster.run(client.get(key))).toEqual(VALUE)

@@ -7,6 +7,7 @@ import {
   ReplicaOutcome,
   WriteMode,
 } from '@cassiopeia/protocol'
+import { heed } from '../../../../test/advice/heed'
 import type { StoreEngine } from '../../../storage/src/engine/store-engine'
 import { isLocalTable } from '../../../storage/src/table/table-info'
 import { makeCell } from '../../../storage/test/support'
@@ -45,8 +46,10 @@ test('indexes: status and IndexInfo follow a build, which fails at first', () =>
     expect(await listed()).toEqual([])
     await cluster.advance(12_000)
     const problem = { kind: 'index-build', message: 'the index ks.by_v cannot be built: no space' }
-    expect((await statusOf(cluster)).problems).toMatchObject([problem, problem, problem])
+    const { problems } = await statusOf(cluster)
+    expect(problems).toMatchObject([problem, problem, problem])
 
+    heed('Remove the cause; the node keeps trying.', problems![0]!.advice)
     jest.restoreAllMocks()
     await cluster.advance(6_000)
     const built = { keyspace: 'ks', table: 't', name: 'by_v', isBuilt: true, progress: 1 }

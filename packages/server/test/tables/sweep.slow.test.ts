@@ -1,9 +1,12 @@
 import { CqlLevel, tablesSpan } from '@cassiopeia/cql'
 import { cellSize, isTombstone, keyspaceNumber } from '@cassiopeia/protocol'
 import { Visit } from '@cassiopeia/storage'
+import { heed } from '../../../../test/advice/heed'
 import { deepTest } from '../../../../test/tiers'
 import type { SimulatedCluster } from '../../src'
 import type { Counters } from '../../src/base/common/counters'
+import { RowSweeper } from '../../src/services/tables/sweep/row-sweeper'
+import { connectClient } from '../node/support'
 import { KEYSPACE, type TableOptions, type TableWorld, withTables } from './cluster'
 
 const MIB = 1024 * 1024
@@ -211,6 +214,39 @@ deepTest('sweep: repair is off: the status says that the sweep is behind', async
       { kind: 'sweep-behind', advice: expect.stringContaining('needs repair') },
     ])
   })
+})
+
+test.each(['repair is off', 'a node is down'])('sweep: %s: the advice ends the wait', (cause) => {
+  const antiEntropy = cause !== 'repair is off'
+  return withSweep(
+    { nodes: antiEntropy ? 3 : 2, node: { antiEntropy } },
+    async (world, cluster) => {
+      await writeAndRemove(world)
+      if (antiEntropy) cluster.kill(2)
+      await cluster.advance(MINUTE_MS)
+      const { findings } = RowSweeper.prototype
+      const later = jest.spyOn(RowSweeper.prototype, 'findings')
+      later.mockImplementation(function (this: RowSweeper, nowMs) {
+        return findings.call(this, nowMs + 62 * MINUTE_MS)
+      })
+      await cluster.advance(2_000)
+      later.mockRestore()
+      const problems = cluster.node(0).reports.status().problems!
+      const shown = problems.map(({ advice }) => advice).join('\n')
+      if (antiEntropy) {
+        heed('Start the nodes that are down, and run cassio repair.', shown)
+        await cluster.run(cluster.restart(2))
+      } else heed('Switch it on, or run cassio repair regularly.', shown)
+      await cluster.advance(10_000)
+      const client = await connectClient(cluster)
+      await cluster.run(client.repair())
+      // One repair is not enough for all of these rows.
+      if (!antiEntropy)
+        await cluster.advance(2 * MINUTE_MS).then(() => cluster.run(client.repair()))
+      await cluster.run(client.disconnect())
+      await untilEmpty(cluster)
+    },
+  )
 })
 
 deepTest.each([
