@@ -13,8 +13,6 @@ import {
 import { type PlanFacts, parseRequest, usesDatacenters } from './plan/plan-input'
 
 const POLL_MS = 100
-/** A wait for lanes ends this long before the caller's deadline, so that the refusal arrives. */
-const ANSWER_MS = 500
 
 export interface FactSources {
   readonly timers: Timers
@@ -46,11 +44,10 @@ export async function gatherFacts(
   sources: FactSources,
   survey: DatacenterSurvey,
   requested: MembersRequest,
-  deadlineMs = Number.POSITIVE_INFINITY,
 ): Promise<GatheredFacts> {
   const { settings, membership, loads, keyspaceSizes } = sources
   if (membership.view!.map.members.some(({ lane }) => lane !== undefined)) {
-    await awaitLanes(sources, parseRequest(requested), deadlineMs)
+    await awaitLanes(sources, parseRequest(requested))
   }
   const { features } = membership
   const view = membership.view!
@@ -86,18 +83,18 @@ export async function gatherFacts(
 async function awaitLanes(
   { membership, timers, time }: FactSources,
   requested: MembersRequest,
-  deadlineMs: number,
 ): Promise<void> {
   const planner = require('./plan/plan-members') as typeof import('./plan/plan-members')
   const startedMs = time.refresh()
-  while (time.refresh() + ANSWER_MS < deadlineMs && !membership.changes.authority.isClosed) {
+  while (!membership.changes.authority.isClosed) {
     const view = membership.view!
     try {
       planner.plannedMembers(view.map, requested, { isLive: (seat) => view.isLive(seat) })
       return
     } catch (error) {
       // The caller plans again, and reports the error.
-      if (!(error instanceof planner.EarlyRefusal) || time.nowMs >= startedMs + error.waitMs) return
+      if (!(error instanceof planner.EarlyRefusal) || time.refresh() >= startedMs + error.waitMs)
+        return
     }
     await sleep(timers, POLL_MS)
   }

@@ -55,8 +55,8 @@ export function plannedMembers(
   return { members: [...draft.members.values()], dead: draft.dead, heirs: draft.heirs }
 }
 
-/** How long a request waits for lanes to join. Nodes forward a request for at most 10 s. */
-const JOINING_LANES_MS = 8_000
+/** How long a request waits for lanes to join. A client gives up after 5 s by default. */
+const JOINING_LANES_MS = 4_000
 /** How long it waits for a restarted machine to announce another `--cores`. */
 const NEW_CORES_MS = 2_000
 
