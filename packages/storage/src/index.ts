@@ -15,6 +15,7 @@
  * - `manifest/` lists the live files.
  * - `values/` reads and writes large values outside tables.
  * - `record-file` stores small records, such as a node's identity.
+ * - `rereading-disk` makes bad sectors look like other damage to all of these.
  */
 
 export { isDiskFull, parentOf } from '@cassiopeia/env'
@@ -63,6 +64,7 @@ export { SkippingMerge } from './merge/skipping-merge'
 export { checkFeatureLevelMax, openCellStore, openStore } from './open-store'
 export { pendingBytesFor, STORE_OPTIONS, type StoreOptions, type SyncMode } from './options'
 export { damageOfRecord, readRecord, writeRecord } from './record-file'
+export { RereadingDisk } from './rereading-disk'
 export * from './store'
 export type { BeginningRule } from './table/filters/beginnings'
 export type { Compression } from './table/table-info'

@@ -14,9 +14,11 @@ import { KeyValueStore } from './key-value/key-value-store'
 import { Manifest } from './manifest/manifest'
 import { ChunkPool } from './memtable/chunk-pool'
 import { parseStoreOptions, type StoreOptions, type StoreSettings } from './options'
+import { RereadingDisk } from './rereading-disk'
 import type { CellStore } from './store'
 import { BlockCache } from './table/block-cache'
 import { segmentFile } from './values/value-file-id'
+import { watermarksOf } from './watermarks'
 
 /**
  * Opens the key-value store in `options.directory`, and creates the directory when it is missing.
@@ -36,8 +38,11 @@ export async function openStore(
 }
 
 /** Like `openStore`, but opens the underlying cell store, whose caller supplies the stamps. */
-export async function openCellStore(options: StoreOptions, ports: StorePorts): Promise<CellStore> {
+export async function openCellStore(options: StoreOptions, given: StorePorts): Promise<CellStore> {
   const settings = parseStoreOptions(options)
+  // A node's disk already rereads, and wrapping it would hide its watermarks.
+  const isOfNode = watermarksOf(given.disk) !== undefined
+  const ports = isOfNode ? given : { ...given, disk: new RereadingDisk(given, settings.directory) }
   try {
     await ports.disk.makeDirectory(settings.directory)
     const lock = await ports.disk.lock(`${settings.directory}/LOCK`)

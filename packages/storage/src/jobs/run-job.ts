@@ -4,8 +4,9 @@
  * `JobPacer` limits its speed, and `MeteredDisk` counts its bytes. `StopAtDamageCursor` lets a job
  * continue after damage, and `DamagedRanges` says which partitions the damage affects.
  */
-import type { WorkerContext, WorkerMain } from '@cassiopeia/env'
+import { type Disk, parentOf, type WorkerContext, type WorkerMain } from '@cassiopeia/env'
 import { runPurgeJob } from '../delete-log/purge-job'
+import { RereadingDisk } from '../rereading-disk'
 import { revivePosition, reviveTableInfo } from '../table/table-info'
 import { runDigestJob } from './digest-job'
 import { runDigestPageJob } from './digest-page-job'
@@ -14,8 +15,25 @@ import type { StoreJob, TableRef } from './job'
 import { runMergeJob } from './merge-job'
 import { runVerifyJob } from './verify-job'
 
+/** Outlives the jobs, so that a job that is tried again knows the unreadable sectors. */
+const rereadingDisks = new WeakMap<Disk, RereadingDisk>()
+
 export const runStoreJob: WorkerMain = (job: unknown, context: WorkerContext): Promise<unknown> => {
   const given = job as StoreJob
+  const directory = parentOf(given.directory)
+  let disk = rereadingDisks.get(context.disk)
+  if (disk?.directory !== directory) {
+    disk = new RereadingDisk({ disk: context.disk, timers: context.timers }, directory)
+    rereadingDisks.set(context.disk, disk)
+  }
+  // A copy of the context would not receive messages or the cancellation.
+  return dispatch(given, Object.assign(context, { disk })).catch(async (error: unknown) => {
+    await disk.examining
+    throw error
+  })
+}
+
+function dispatch(given: StoreJob, context: WorkerContext): Promise<unknown> {
   switch (given.type) {
     case 'flush':
       return runFlushJob(given, context)
