@@ -178,7 +178,8 @@ export class MembersService {
   constructor(private readonly parts: MembersServiceParts) {
     const rowsMovingMax = tuningOf(parts).threshold('moves.rows-moving', ROWS_MOVING_MAX, 200)
     this.rebalancer = new Rebalancer({ rowsMovingMax })
-    this.damaged = new DamagedReplicas(this.rebalancer.exclusions, this.rebalancer.evictions)
+    const { exclusions, evictions, stalled } = this.rebalancer
+    this.damaged = new DamagedReplicas(exclusions, evictions, stalled)
     this.proposer = new MapProposer(parts)
     this.watch = new MoveWatch(() => parts.membership.view, parts.loads)
     this.level = new LevelRaiser({ ...parts, queue: this.proposer.queue })

@@ -210,7 +210,7 @@ export class RunCursor implements SkippingCursor {
       if (block < 0) {
         if (!this.findGoal() && !this.loadInPlace()) return false
       } else if (block >= live.entry.info.blocks) this.enter(this.tableNumber + 1)
-      else if (this.seeks || !live.hidden || !this.skipIfHidden(indexes.partitionOf(block))) {
+      else if (this.seeks || !this.skipIfUnwanted(indexes.partitionOf(block))) {
         const index = indexes.of(block)
         if (index === undefined) {
           if (!this.loadInPlace()) return false
@@ -234,7 +234,7 @@ export class RunCursor implements SkippingCursor {
       this.goalKey = floor.key
     }
     const partition = Math.max(this.goal, this.live!.entry.info.first.partition)
-    if (this.skipIfHidden(partition)) return true
+    if (this.skipIfUnwanted(partition)) return true
     const key = partition === this.goal ? this.goalKey : this.span.lower
     const outlined = indexes.outlined(partition, key)
     if (outlined === Outlined.absent) this.skipPartition(partition)
@@ -272,6 +272,14 @@ export class RunCursor implements SkippingCursor {
     if (upper === undefined || compareKeyOf(bytes, at, upper) < 0) return true
     this.seekIn(span.next(partition + 1))
     return false
+  }
+
+  /** Skips a partition before its index or block is read: damage there must not fail the scan. */
+  private skipIfUnwanted(partition: number): boolean {
+    const next = this.span.next(partition)
+    if (next === partition) return this.skipIfHidden(partition)
+    this.seekIn(next)
+    return true
   }
 
   /**

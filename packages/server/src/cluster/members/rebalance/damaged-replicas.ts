@@ -26,7 +26,10 @@ import {
 } from './row-moves'
 import type { SchemeRow } from './scheme-steps'
 
-/** At most this many rebuilds begin at once, and none while this many partitions are moving. */
+/**
+ * At most this many rebuilds begin at once, and none while this many partitions are moving. Rows
+ * that wait because a second replica is damaged do not count.
+ */
 const ROWS_MAX = 64
 
 interface DamageReport {
@@ -34,6 +37,8 @@ interface DamageReport {
   readonly seat: number
   readonly version: number
   readonly isWithdrawn: boolean
+  /** Whether this report has replaced another node's. */
+  readonly isSecond: boolean
 }
 
 /**
@@ -65,10 +70,11 @@ export class DamagedReplicas {
   /** The latest report for each partition. */
   private readonly reports = new Map<number, DamageReport>()
 
-  /** Both maps are shared with the `Rebalancer`. */
+  /** These maps are shared with the `Rebalancer`. */
   constructor(
     private readonly exclusions: Map<number, DatacenterExclusion> = new Map(),
     private readonly evictions: Map<number, number> = new Map(),
+    private readonly stalled: Map<number, number> = new Map(),
   ) {}
 
   onReport(seat: number, { partitions, versions, isWithdrawn = false }: MoveReport): void {
@@ -76,17 +82,23 @@ export class DamagedReplicas {
       if (report.seat === seat) this.reports.delete(partition)
     }
     partitions.forEach((partition, at) => {
-      this.reports.set(partition, { seat, version: versions[at]!, isWithdrawn })
+      const other = this.reports.get(partition)
+      const isSecond = other !== undefined && other.seat !== seat && !other.isWithdrawn
+      this.reports.set(partition, { seat, version: versions[at]!, isWithdrawn, isSecond })
     })
   }
 
   /** @param isLive Whether the node with this seat answers. */
   next(map: ClusterMap, isLive: (seat: number) => boolean): MapChange | undefined {
+    for (const [partition, version] of this.stalled) {
+      const isWaiting = map.rows.has(partition) && map.versions[partition] === version
+      if (!isWaiting) this.stalled.delete(partition)
+    }
     if (this.reports.size === 0) return undefined
     const placed = new GoalRows(map, map.seats)
     const siteOf = sitesOf(map).of
     const rows: [number, ReplicaRow][] = []
-    for (const [partition, { seat, version, isWithdrawn }] of this.reports) {
+    for (const [partition, { seat, version, isWithdrawn, isSecond }] of this.reports) {
       if (rows.length >= ROWS_MAX) break
       const present = map.rows.get(partition)
       const isAlone = present !== undefined && isAloneInGroup(present, seat, siteOf)
@@ -94,7 +106,7 @@ export class DamagedReplicas {
       const isDrop = present?.move?.joiner === -1 && present.move.leaver >= 0
       const isJoiner = present?.move?.joiner === seat
       const isUrgent = isSchemeMove(present?.move) || isAlone || isBlocked || isDrop || isJoiner
-      if (map.rows.size >= ROWS_MAX && !isUrgent) continue
+      if (map.rows.size - this.stalled.size >= ROWS_MAX && !isUrgent) continue
       // The node reports the damage again if nothing can be done now.
       this.reports.delete(partition)
       if (map.versions[partition] !== version) continue
@@ -126,7 +138,10 @@ export class DamagedReplicas {
         continue
       }
       // Another damaged replica is leaving, and may have the only other copy of a write.
-      if (isDrop && goal.holders.includes(present.move!.leaver)) continue
+      if (isDrop && goal.holders.includes(present.move!.leaver)) {
+        if (isSecond || present.move!.leaver !== seat) this.stalled.set(partition, version)
+        continue
+      }
       if (this.evictions.get(partition) === version) continue
       if (goesOn) continue
       const row = withoutReplica(atRest(present ?? goal), seat, siteOf, isLive)

@@ -96,6 +96,11 @@ export class Rebalancer {
    * `DamagedReplicas` fills it. A new leader may move the row back until the next report.
    */
   readonly evictions = new Map<number, number>()
+  /**
+   * By partition: the row version in which a rebuild waits, because a second replica is damaged.
+   * `DamagedReplicas` fills it. These rows take no slot from other moves.
+   */
+  readonly stalled = new Map<number, number>()
   private readonly rowsMovingMax: number
   private readonly silenceMaxMs: number
   private readonly misplaced = new MisplacedRows()
@@ -214,7 +219,7 @@ export class Rebalancer {
     const { moving, waiting } = this.misplaced
     const settled = changed.filter(([partition, { move }]) => !move && moving.has(partition)).length
     const [movingMax, openedMax] = [scale * this.rowsMovingMax, scale * OPENED_MAX]
-    const free = movingMax - moving.size + settled
+    const free = movingMax - moving.size + settled + this.stalled.size
     if (waiting.size === 0 || free <= 0) return []
     // A quarter of the slots is reserved for rows that lack a replica, so they need not wait.
     const quarter = Math.floor(movingMax / 4)
