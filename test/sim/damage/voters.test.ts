@@ -1,7 +1,10 @@
 import type { Membership } from '../../../packages/server/src/cluster/topology/membership'
 import { deepOnly } from '../../tiers'
+import { type Copy, copyOf, putBack } from './damages'
 import { expectWhole, fill } from './operator'
 import { Scene } from './scene'
+
+const RUNNING_MS = 12_000
 
 const indexes = ({ cluster }: Scene) => [...cluster.contactPoints.keys()]
 const authorityOf = ({ cluster }: Scene, node: number) =>
@@ -34,6 +37,14 @@ function remove({ cluster }: Scene, nodes: readonly number[], file: string): voi
   }
 }
 
+async function accept(scene: Scene, nodes: readonly number[]): Promise<void> {
+  for (const node of nodes) {
+    scene.cluster.kill(node)
+    scene.cluster.machine(node).disk.put('/data/accept-damage', Buffer.alloc(0))
+  }
+  await Promise.all(nodes.map((node) => scene.cluster.restart(node)))
+}
+
 function create({ client }: Scene, name: string): Promise<unknown> {
   return client.keyspaces.create(name, { timeoutMs: 30_000 })
 }
@@ -56,6 +67,13 @@ async function prepare(scene: Scene): Promise<number[]> {
   return byVote(scene)
 }
 
+function restore({ cluster }: Scene, nodes: readonly number[], copies: readonly Copy[]): void {
+  for (const [at, node] of nodes.entries()) {
+    cluster.kill(node)
+    putBack(cluster.machine(node).disk, copies[at]!)
+  }
+}
+
 test.each([[2, 3], [3, 3], ...deepOnly([3, 4], [2, 5], [3, 5], [5, 5], [5, 6])] as const)(
   'voters: %d in a cluster of %d lose their Raft state: they get a leader by themselves',
   (count, nodes) =>
@@ -67,6 +85,17 @@ test.each([[2, 3], [3, 3], ...deepOnly([3, 4], [2, 5], [3, 5], [5, 5], [5, 6])] 
       await expectWhole(scene)
     }, nodes),
 )
+
+test('voters: one is dead, and one has lost its state: the accepted node votes again', () =>
+  Scene.run(async (scene) => {
+    await prepare(scene)
+    const [dead, damaged] = indexes(scene).filter((node) => !authorityOf(scene, node).isLeader)
+    scene.cluster.kill(dead!)
+    remove(scene, [damaged!], 'raft')
+    await accept(scene, [damaged!])
+    const left = indexes(scene).filter((node) => node !== dead)
+    await expectOneMap(scene, left, 'first')
+  }))
 
 test.each([
   ['an intact voter', [2]],
@@ -86,4 +115,36 @@ test.each([
     await cluster.restart(all[0]!)
     await expectOneMap(scene, all, 'second')
   }, 4),
+)
+
+test.each([[2, 3], ...deepOnly([2, 4], [3, 4], [3, 5], [4, 5])] as const)(
+  'voters: %d in a cluster of %d are restored from snapshots: one acceptance each is enough',
+  (count, nodes) =>
+    Scene.run(async (scene) => {
+      const all = await prepare(scene)
+      const restored = all.slice(0, count)
+      const copies = restored.map((node) => copyOf(scene.cluster.machine(node).disk))
+      await create(scene, 'second')
+      await scene.sleep(RUNNING_MS)
+      restore(scene, restored, copies)
+      await supervise(scene, restored, 5_000)
+      await accept(scene, restored)
+      await expectOneMap(scene, all, 'second')
+      await expectWhole(scene)
+    }, nodes),
+)
+
+test.each([3, ...deepOnly(4, 5)])(
+  'voters: all %d nodes lose their maps: after acceptance, the voters use their logs',
+  (nodes) =>
+    Scene.run(async (scene) => {
+      const all = await prepare(scene)
+      remove(scene, all, 'cluster-map')
+      await supervise(scene, all, 3_000)
+      const log = JSON.stringify(scene.cluster.machine(all[0]!).logLines())
+      expect(log).toContain('touch /data/accept-damage')
+      await accept(scene, all)
+      await expectOneMap(scene, all, 'first')
+      await expectWhole(scene)
+    }, nodes),
 )

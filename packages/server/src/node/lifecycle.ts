@@ -346,7 +346,7 @@ interface RegularWorkParts {
 
 /** Starts all periodic work except heartbeats. @returns a timer that cancels all of it. */
 function startRegularWork(timer: SharedTimer, parts: RegularWorkParts): Timer {
-  const { time, identity, counters, members, reports, files, access } = parts
+  const { time, counters, members, reports, files, access } = parts
   const every = (intervalMs: number, toleranceMs: number, run: (lateMs: number) => void) =>
     timer.add({ intervalMs: () => intervalMs, toleranceMs, run })
   const work = [
@@ -356,7 +356,7 @@ function startRegularWork(timer: SharedTimer, parts: RegularWorkParts): Timer {
     every(1_000, 500, (lateMs) => reports.tick(time.nowMs, lateMs)),
     every(1_000, 500, () => {
       parts.membership.keepMarks(time.nowMs, counters.cellsTaken)
-      parts.selfRepair.tick(time.nowMs, parts.membership.changes.authority, identity.generation)
+      parts.selfRepair.tick(time.nowMs, parts.membership.changes.authority)
     }),
     every(1_000, 500, () => access.tick()),
     every(1_000, 500, () => {

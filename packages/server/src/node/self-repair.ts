@@ -141,7 +141,7 @@ export class SelfRepair {
   }
 
   /** Called once a second. */
-  tick(nowMs: number, authority: Authority, generation: number): void {
+  tick(nowMs: number, authority: Authority): void {
     const { view } = this
     this.checkedMs ??= nowMs
     const sinceMs = nowMs - this.checkedMs
@@ -154,7 +154,7 @@ export class SelfRepair {
     const isNeeded = this.hasBlockDamage || this.parts.check.record.losses.length > 0
     if (view === undefined || !isNeeded) return
     // After a failure, the next tick tries again.
-    this.working ??= this.work(view, nowMs, authority, generation)
+    this.working ??= this.work(view, nowMs, authority)
       .catch(() => {})
       .finally(() => {
         this.working = undefined
@@ -195,12 +195,7 @@ export class SelfRepair {
     }
   }
 
-  private async work(
-    view: ClusterView,
-    nowMs: number,
-    authority: Authority,
-    generation: number,
-  ): Promise<void> {
+  private async work(view: ClusterView, nowMs: number, authority: Authority): Promise<void> {
     const { check, store, calls } = this.parts
     const { logger } = check.ports
     const damages = this.hasBlockDamage ? store.damagedFiles() : []
@@ -210,7 +205,8 @@ export class SelfRepair {
     if (record.losses.length === 0) return damages.length > 0 ? check.aside.trim() : undefined
     // The former files may take the space of the rebuild. They stay until it is known to progress.
     if (store.isDiskLow && this.left.length < this.total) await check.aside.trim(0)
-    if (authority.hasLostState) await relearnVotes(authority, view, calls, generation)
+    const isAccepted = record.areVotesAccepted === true
+    if (authority.hasLostState) await relearnVotes(authority, view, calls, isAccepted)
     const losses = record.losses.filter((loss) =>
       loss === 'votes' ? authority.hasLostState : this.replicasLeft > 0,
     )

@@ -480,18 +480,20 @@ async function readState(disk: Disk, path: string): Promise<RaftState | undefine
 }
 
 /**
- * Returns the latest map by a node's saved Raft state; undefined unless the node is the only voter.
- * No other leader can replace that voter's entries, so all of them count as committed.
+ * Returns the latest map by a voter's saved Raft state; undefined for other nodes. The map counts
+ * as committed only if the node `isAlone`, because no other leader can replace its entries then.
  */
-export async function mapOfOnlyVoter(
+export async function mapOfVoter(
   disk: Disk,
   path: string,
   nodeId: string,
-): Promise<ClusterMap | undefined> {
+): Promise<{ readonly map: ClusterMap; readonly isAlone: boolean } | undefined> {
   const state = await readState(disk, path)
   if (state === undefined || state.outdated) return undefined
-  // While further voters are being added, every election still needs this node.
-  return configurationOf(state).voters.join() === nodeId ? mapOfLog(state) : undefined
+  const map = mapOfLog(state)
+  // While further voters are being added, every election still needs the present ones.
+  const { voters } = configurationOf(state)
+  return map && voters.includes(nodeId) ? { map, isAlone: voters.length === 1 } : undefined
 }
 
 /** Returns the map after all entries of a log, committed or not; undefined for an empty log. */

@@ -47,7 +47,7 @@ export async function relearnVotes(
   authority: Authority,
   view: ClusterView,
   calls: Calls,
-  isAccepted: boolean | number,
+  isAccepted: boolean,
 ): Promise<void> {
   const own = view.map.seats[view.ownIndex]!
   const voters = votersOf(view.map)
@@ -59,7 +59,7 @@ export async function relearnVotes(
   const members = view.map.members.map(({ id }) => id)
   if (isMostLost || silent.length > 0) await askVoters(view, calls, members, answers)
   const isForced =
-    (isAccepted === true && !isOnlyVoter(view.map, own)) ||
+    (isAccepted && !isOnlyVoter(view.map, own)) ||
     [...answers.values()].some((answer) => answer?.hasRecovered)
   // A silent lane of this machine may come from the same old copy, and wait for the leader's map.
   const isExcused = (seat: number) => isForced || (view.isOnOwnMachine(seat) && !view.isOneMachine)
