@@ -146,3 +146,23 @@ test('salvage: other nodes have some of the keyspaces: those are rebuilt', () =>
     await cluster.simulation.sleep(3_000)
     expect(await cache.getMany(KEYS)).toEqual(KEYS)
   }))
+
+test('only copy: a loss is accepted while only copies move to the node: it serves them', () =>
+  play(1, async (cluster) => {
+    cluster.add().catch(() => {})
+    const isHalfway = () => {
+      const rows = cluster.node(0).context.view!.allRows
+      return (
+        rows.some(({ holders }) => holders.join() === '1') &&
+        rows.some(({ move, holders }) => move?.joiner === 1 && !holders.includes(1))
+      )
+    }
+    while (!isHalfway()) await cluster.simulation.sleep(1)
+    await cluster.simulation.sleep(5)
+    cluster.kill(1)
+    cluster.machine(1).disk.flipBit('/data/promises', 0)
+    cluster.machine(1).disk.put('/data/accept-damage', Buffer.alloc(0))
+    await cluster.restart(1)
+    await cluster.simulation.sleep(30_000)
+    expect(cluster.node(1).unreadiness()).toBeUndefined()
+  }))
