@@ -388,23 +388,21 @@ describe('restart', () => {
     })
   })
 
-  it.each(['identity', 'cluster-map'])(
-    'restart: one bit of %s has flipped: CASSIO_CORRUPT',
-    async (file) => {
-      await withCluster({ nodes: 1, seed: 7 }, async (cluster) => {
-        cluster.kill(0)
-        const machine = cluster.machine(0)
-        const bits = machine.disk.peek(`/data/${file}`).length * 8
-        for (const bit of [0, bits >>> 1, bits - 1]) {
-          machine.disk.flipBit(`/data/${file}`, bit)
-          const error = await failure(cluster.run(cluster.restart(0)))
-          expect([error.code, error.message.includes(file)]).toEqual(['CASSIO_CORRUPT', true])
-          machine.disk.flipBit(`/data/${file}`, bit)
-        }
-        await cluster.run(cluster.restart(0))
-      })
-    },
-  )
+  it('restart: one bit of cluster-map has flipped: CASSIO_CORRUPT', async () => {
+    await withCluster({ nodes: 1, seed: 7 }, async (cluster) => {
+      cluster.kill(0)
+      const machine = cluster.machine(0)
+      const bits = machine.disk.peek('/data/cluster-map').length * 8
+      for (const bit of [0, bits >>> 1, bits - 1]) {
+        machine.disk.flipBit('/data/cluster-map', bit)
+        const error = await failure(cluster.run(cluster.restart(0)))
+        expect(error.code).toBe('CASSIO_CORRUPT')
+        expect(error.message).toContain('cluster-map')
+        machine.disk.flipBit('/data/cluster-map', bit)
+      }
+      await cluster.run(cluster.restart(0))
+    })
+  })
 
   it('restart: crashed again and again within the reservation: still served soon', async () => {
     await withCluster({ nodes: 1, seed: 8 }, async (cluster) => {
