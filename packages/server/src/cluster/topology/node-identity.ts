@@ -144,9 +144,9 @@ function refuseOtherFounding(
   const compare = (what: string, was: string | number, is: string | number): void => {
     if (was !== is) differences.push(`${what} was ${was}, now given ${is}`)
   }
-  // A node that was started with --join and has not joined yet has no founding members. Only the
-  // layout of its data is fixed.
-  const isJoining = map === undefined && known.members.length + given.members.length === 0
+  // A node without a map may always join, even if it has tried to found a cluster before: that is
+  // what a founder with an empty disk is told to do. Only the layout of its data is fixed.
+  const isJoining = map === undefined && given.members.length === 0
   if (map === undefined && !isJoining) {
     compare('the member list', known.members.join(','), given.members.join(','))
     compare("this node's address", known.address, given.address)
@@ -183,8 +183,8 @@ function refuseOtherPlace(map: ClusterMap, nodeId: string, given: GivenPlace): v
     `this node is in ${own.datacenter}/${own.rack}, but was started with ${datacenter}/${rack}`,
     {
       advice:
-        `Start it with --datacenter ${own.datacenter} --rack ${own.rack}. To move it, drain it, ` +
-        'and let it join with an empty directory.',
+        `Start it with --datacenter ${own.datacenter} --rack ${own.rack}. To move it, drain it ` +
+        'after that start, and let it join with an empty directory.',
     },
   )
 }
