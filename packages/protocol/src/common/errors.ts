@@ -40,9 +40,7 @@ export const ERROR_CODES = Object.freeze({
   CASSIO_LOCKED: 'Another process uses the data directory; stop it or choose another directory.',
   CASSIO_DISK_FULL:
     'Free some space on the disk. Deleting keys also helps, while a little space is left.',
-  CASSIO_CORRUPT:
-    'Stored bytes are damaged. Other replicas have the keys, too: ' +
-    'export them, and import them into a new cluster.',
+  CASSIO_CORRUPT: 'Stored bytes are damaged. Keep the files, and see what cassio status advises.',
   CASSIO_STORAGE: 'A disk operation failed; the node stops, as it cannot know what was stored.',
   CASSIO_BUCKET_UNAVAILABLE: 'The bucket is down or too slow; check its server, and try again.',
   CASSIO_BUCKET_REFUSED: 'The bucket refuses requests; check address, credentials and permissions.',

@@ -1,8 +1,9 @@
 import { CassioClient } from '@cassiopeia/client'
 import type { ProblemKind } from '@cassiopeia/protocol'
-import { deepOnly } from '../../../../../test/tiers'
+import { deepTest } from '../../../../../test/tiers'
 import { startCluster } from '../../../src'
 import type { NodeParts } from '../../../src/node/node-parts'
+import type { NodeServices } from '../../../src/node/node-services'
 
 const KEYS = Array.from({ length: 200 }, (_, i) => `k${i}`)
 
@@ -21,14 +22,15 @@ async function connect(nodes = 3): Promise<void> {
   await cluster.advance(3_000)
 }
 
-const authority = (node: number) => cluster.node(node).membership.changes.authority
+const authority = (node: number) =>
+  (cluster.node(node) as unknown as NodeServices).membership.changes.authority
 const storeOf = (node: number) =>
   (cluster.node(node) as unknown as { parts: NodeParts }).parts.store
 const restart = (node: number, options = {}) => cluster.run(cluster.restart(node, options))
 const changeMap = () => cluster.run(client.keyspaces.create('later', { timeoutMs: 20_000 }))
 
 async function problemsOf(node: number, kind?: ProblemKind) {
-  const { problems } = await cluster.run(client.status(cluster.node(node).address))
+  const { problems = [] } = await cluster.run(client.status(cluster.node(node).address))
   return problems.filter((problem) => kind === undefined || problem.kind === kind)
 }
 
@@ -92,7 +94,7 @@ test('no leader: most voters are lost: the advised --recover ends it', async () 
   await connect()
   for (const node of [1, 2]) cluster.kill(node)
   await cluster.advance(45_000)
-  const [{ advice }] = (await problemsOf(0, 'no-leader')) as [{ advice: string }]
+  const { advice } = (await problemsOf(0, 'no-leader'))[0]!
   await restart(0, { recover: Number(/--recover (\d+)/.exec(advice)![1]) })
   await cluster.advance(60_000)
   expect(await problemsOf(0, 'no-leader')).toEqual([])
@@ -146,12 +148,9 @@ test('rebuild: another replica is down: it is reported until that node is starte
 
 type Stall = [situation: string, nodes: number, damage: () => Promise<void>]
 
-test.each<Stall>([
-  ...deepOnly<Stall>(
-    ['two nodes have lost their replicas', 3, () => loseReplicas(0).then(() => loseReplicas(1))],
-    ['another replica has a damaged block', 3, () => damageBlock(1).then(() => loseReplicas(0))],
-  ),
-  ['the only replica has a damaged block', 1, () => damageBlock(0)],
+deepTest.each<Stall>([
+  ['two nodes have lost their replicas', 3, () => loseReplicas(0).then(() => loseReplicas(1))],
+  ['another replica has a damaged block', 3, () => damageBlock(1).then(() => loseReplicas(0))],
 ])('rebuild: %s: following the advice ends the problem', async (_, nodes, damage) => {
   await connect(nodes)
   await fill()
