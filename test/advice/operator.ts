@@ -2,6 +2,7 @@ import { CassioClient } from '@cassiopeia/client'
 import { type SimProcess, Simulation } from '@cassiopeia/env'
 import type { ProblemKind } from '@cassiopeia/protocol'
 import { machinesIn } from '../../packages/cli/src/output/machines'
+import { RebuildWatch } from '../../packages/server/src/cluster/health/rebuild-watch'
 import { heed } from './heed'
 import { DATA, SimulatedNode } from './simulated-node'
 import { Terminal } from './terminal'
@@ -81,10 +82,12 @@ export class Operator {
     return heed(sentence, this.shown)
   }
 
-  /** Types a command, which must succeed. `touch` runs on the given machine. */
+  /** Types a command, which must succeed. Commands on files run on the given machine. */
   async type(command: string, index = 0): Promise<void> {
-    const [program, path] = command.split(' ')
-    if (program === 'touch') this.disk(index).put(path!, Buffer.alloc(0))
+    const [program, first, second] = command.split(' ') as [string, string, string]
+    if (program === 'touch') this.disk(index).put(first, Buffer.alloc(0))
+    else if (program === 'mv') this.disk(index).rename(first, second)
+    else if (first === 'salvage') this.shown = await this.machines[index]!.type(command)
     else this.shown = await this.terminal.type(command)
   }
 
@@ -94,6 +97,17 @@ export class Operator {
     const problems = () => JSON.stringify(first()?.reports.status().problems ?? [])
     await this.until(problems, (text) => text.includes(`"${kind}"`) && text.includes(words))
     this.shown = await this.terminal.type('cassio status', [0, 1], first()!.address)
+  }
+
+  /** Reads the status once a rebuild stands still. Its watch gets a faster clock. */
+  async untilStalled(): Promise<void> {
+    const { check } = RebuildWatch.prototype
+    const hurried = jest.spyOn(RebuildWatch.prototype, 'check')
+    hurried.mockImplementation(function (this: RebuildWatch, view, state, nowMs) {
+      return check.call(this, view, state, 15 * nowMs)
+    })
+    await this.status('rebuild-stalled')
+    hurried.mockRestore()
   }
 
   /** Waits until a node's start has failed, or its log has these words, and reads that. */

@@ -1,11 +1,10 @@
-import type { Ports, SimProcess } from '@cassiopeia/env'
+import * as env from '@cassiopeia/env'
 import { type CassioError, parseAddress } from '@cassiopeia/protocol'
 import { NODE_OPTION_TABLE, type Node, type NodeOptions, startNode } from '@cassiopeia/server'
 import * as nodeCommand from '../../packages/cli/src/commands/node'
 import { nodeFlags, parseNodeFlags } from '../../packages/cli/src/commands/node-flags'
 import { Machine } from '../../packages/cli/src/lanes/machine'
-import { main } from '../../packages/cli/src/main'
-import { fakeIo } from '../../packages/cli/test/fake-io'
+import { run } from '../../packages/cli/test/access/command-world'
 
 /** `Machine` also looks at the real file system, which must not have this path. */
 export const DATA = '/simulated-data'
@@ -19,7 +18,7 @@ export class SimulatedNode {
 
   /** @param flags The arguments of `cassio node`, besides the address and the directory. */
   constructor(
-    readonly process: SimProcess,
+    readonly process: env.SimProcess,
     public address: string,
     public flags: string,
   ) {}
@@ -37,9 +36,7 @@ export class SimulatedNode {
   async launch(secret: string | undefined): Promise<void> {
     const line = `node --listen ${this.address} --data ${DATA} --partition-bits 10 ${this.flags}`
     const runNode = jest.spyOn(nodeCommand, 'runNode').mockResolvedValue(0)
-    const io = fakeIo()
-    await main(line.trim().split(/ +/), io)
-    expect(io.err()).toBe('')
+    expect((await run(line.trim().split(/ +/))).err).toBe('')
     const [flags] = runNode.mock.lastCall!
     const given = parseNodeFlags(nodeFlags(NODE_OPTION_TABLE), flags)
     this.kill()
@@ -47,6 +44,15 @@ export class SimulatedNode {
     this.run({ ...given, secret, ports: this.process.restart() }, flags.cores).catch((error) => {
       this.refusals.push(error)
     })
+  }
+
+  /** Types a command that uses this machine's disk. @returns what the command has printed. */
+  async type(command: string, exitCode = 0): Promise<string> {
+    const ports = this.process.alive ? this.process.ports : this.process.restart()
+    jest.spyOn(env, 'nodePorts').mockReturnValueOnce(ports)
+    const { code, out, err } = await run(command.split(' ').slice(1))
+    expect([code, out + err]).toEqual([exitCode, expect.anything()])
+    return out + err
   }
 
   private async run(options: NodeOptions, cores: string | undefined): Promise<unknown> {
@@ -84,7 +90,7 @@ export class SimulatedNode {
   }
 
   /** Passes all connections to the machine's port to one lane. */
-  private withMachinePort(ports: Ports): Ports {
+  private withMachinePort(ports: env.Ports): env.Ports {
     const { network } = ports
     const listen: typeof network.listen = async (address, accept) => {
       const own = await network.listen(address, accept)
