@@ -85,6 +85,8 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
   private readonly seeds: Seeds
   /** The links to addresses that only a lookup of `seeds` has named. */
   private readonly foundLinks = new Set<PeerLink>()
+  /** The addresses that have called `onStranger` since the last change of the links. */
+  private readonly strangers = new Set<string>()
   private lonelyBeats = 0
   private isDialling = false
   private closed = false
@@ -271,7 +273,17 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     // answers, and no node would learn where it is.
     const hasMoved = this.peerAt(address!) === undefined && (this.view?.seatOf(nodeId!) ?? -1) >= 0
     if (hasMoved) this.addLink(address!)
+    else if (this.view !== undefined && this.view.seatOf(nodeId!) < 0) this.onStranger(address!)
     this.peerAt(this.view === undefined ? machine : address!)?.wake()
+  }
+
+  /**
+   * Called for a peer that only a newer map lists. The peer usually sends that map. If it dials
+   * again instead, it may have found this node to be an old copy, and only a call reveals that.
+   */
+  private onStranger(address: string): void {
+    if (!this.strangers.has(address)) this.strangers.add(address)
+    else if (this.peerAt(address) === undefined) this.addLink(address)
   }
 
   /**
@@ -546,6 +558,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
       if (wasUsable) this.owner.onPeerLost(peer)
     }
     this.foundLinks.clear()
+    this.strangers.clear()
   }
 
   private dropLink(peer: PeerLink, address = peer.name): void {
