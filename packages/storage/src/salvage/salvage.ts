@@ -60,7 +60,7 @@ interface StoreFile {
 
 const FILE_NAME = /^(\d{16})\.(log|table|values)(\.damaged-\d+)?$/
 /** New tables have format 1, which every feature level reads. Compaction rewrites them. */
-const TABLES = {
+export const TABLES = {
   blockBytes: 4096,
   filterBitsPerKey: 10,
   compression: 'none',

@@ -1,0 +1,28 @@
+import { loadScrub } from '@cassiopeia/storage'
+import type { DirectoryCheck } from './directory-check'
+import { ACCEPT_FILE } from './set-aside'
+
+/**
+ * After `accept-damage`, gives up the damaged blocks of the closed store. If no replica of a
+ * partition is intact, nothing else lets its keys be read again.
+ *
+ * The acceptance is recorded first, so that the node's replicas count as incomplete afterwards.
+ */
+export async function giveUpAcceptedBlocks(
+  check: DirectoryCheck,
+  directory: string,
+): Promise<void> {
+  const { disk, clock, logger } = check.ports
+  if (!(await disk.list(directory)).includes(ACCEPT_FILE)) return
+  const nowMs = Math.floor(clock.wallMs())
+  const lock = await disk.lock(`${directory}/LOCK`)
+  try {
+    await loadScrub().scrubStore(disk, directory, nowMs, async (paths) => {
+      await check.save({ ...check.record, acceptedMs: nowMs })
+      await check.aside.link(paths)
+      logger.error('damaged blocks are given up', { tables: paths.join() })
+    })
+  } finally {
+    await lock.release()
+  }
+}
