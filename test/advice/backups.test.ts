@@ -169,13 +169,11 @@ Operator.test(
     await operator.type(BACKUP)
     await operator.damageBlock(0)
     await operator.untilStalled()
-    const commands = operator.heed(
-      'If the block has no other copy, stop the node, type … and …, and start it again.',
-    )
     const [flag] = operator.heed('Then restore a backup with …, if you have one.')
-    operator.kill(0)
-    for (const command of commands) await operator.type(command)
+    await operator.type(/touch [^,]+/.exec(operator.shown)![0])
     await operator.start(0)
+    await operator.untilReady()
+    await operator.type('cassio repair --full')
     await operator.type(`${RESTORE} ${flag}`)
   },
 )

@@ -84,9 +84,8 @@ export class Operator {
 
   /** Types a command, which must succeed. Commands on files run on the given machine. */
   async type(command: string, index = 0): Promise<void> {
-    const [program, first, second] = command.split(' ') as [string, string, string]
+    const [program, first] = command.split(' ') as [string, string]
     if (program === 'touch') this.disk(index).put(first, Buffer.alloc(0))
-    else if (program === 'mv') this.disk(index).rename(first, second)
     else if (first === 'salvage') this.shown = await this.machines[index]!.type(command)
     else this.shown = await this.terminal.type(command)
   }

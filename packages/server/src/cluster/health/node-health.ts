@@ -190,9 +190,7 @@ export class NodeHealth {
   private standstills(view: ClusterView, damagedBlocks: number, nowMs: number): Finding[] {
     const { selfRepair, mover, settings } = this.parts
     const left = selfRepair.replicasLeft + damagedBlocks
-    const { dataDirectory } = settings
-    const areBlocks = selfRepair.replicasLeft === 0
-    const rebuild = { left, areBlocks, movedBytes: mover.movedBytes, dataDirectory }
+    const rebuild = { left, movedBytes: mover.movedBytes, dataDirectory: settings.dataDirectory }
     return [...this.leader.check(view, nowMs), ...this.rebuild.check(view, rebuild, nowMs)]
   }
 

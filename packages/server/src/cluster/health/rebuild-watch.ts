@@ -1,4 +1,4 @@
-import { machineAddress, type ReplicaRow } from '@cassiopeia/protocol'
+import { machineAddress } from '@cassiopeia/protocol'
 import type { ClusterView } from '../topology/cluster-view'
 import type { Finding } from './own-problems'
 
@@ -13,8 +13,6 @@ const NAMES_MAX = 5
 export interface RebuildState {
   /** This node's replicas and blocks that wait for a rebuild. */
   readonly left: number
-  /** Whether all of `left` are blocks. */
-  readonly areBlocks: boolean
   /** The bytes that this node has received in moves. */
   readonly movedBytes: number
   readonly dataDirectory: string
@@ -40,7 +38,11 @@ export class RebuildWatch {
     if (sinceMs < STALLED_AFTER_MS) return []
     const node = view.addressOf(view.ownIndex)
     const message = 'the rebuild of its damaged replicas stands still, so they count for no quorum'
-    const advice = `${firstStep(view)} ${lastResort(view, state)}`
+    // A restore reads what it replaces, so the damage must be gone before it.
+    const advice =
+      `${firstStep(view)} If no intact replica can return, go on without what is damaged: type ` +
+      `touch ${state.dataDirectory}/accept-damage, restart the node, and run cassio repair --full ` +
+      'once it is ready. Then restore a backup with --missing, if you have one.'
     return [{ kind: 'rebuild-stalled', node, sinceMs, message, advice }]
   }
 }
@@ -51,23 +53,4 @@ function firstStep(view: ClusterView): string {
   return names.length === 0
     ? 'If the status shows a full disk or no leader, solve that first.'
     : `Start these nodes again: ${names.slice(0, NAMES_MAX).join(', ')}.`
-}
-
-/** A restore reads what it replaces, so the damage must be gone before it. */
-function lastResort(view: ClusterView, { areBlocks, dataDirectory: data }: RebuildState): string {
-  const restore = 'Then restore a backup with --missing, if you have one.'
-  const isAlone = ({ holders }: Pick<ReplicaRow, 'holders'>) =>
-    holders.length === 1 && holders[0] === view.ownIndex
-  // `accept-damage` does not remove a block. A salvage does, if it finds no manifest.
-  if (areBlocks && view.allRows.some(isAlone)) {
-    return (
-      `If the block has no other copy, stop the node, type mv ${data}/MANIFEST ` +
-      `${data}/MANIFEST.old and cassio salvage ${data}, and start it again. ${restore}`
-    )
-  }
-  return (
-    'If no intact replica can return, go on without what is damaged: type ' +
-    `touch ${data}/accept-damage, restart the node, and run cassio repair --full once it is ` +
-    `ready. ${restore}`
-  )
 }
