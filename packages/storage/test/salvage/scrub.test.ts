@@ -1,7 +1,8 @@
+import { cellKey, keyHash } from '@cassiopeia/protocol'
 import { scrubStore } from '../../src/salvage/scrub'
 import { type DamageWorld, damageWorld, openDamaged } from '../damage-world'
 import type { MemoryDisk } from '../memory-disk'
-import { describeCells, PARTITIONS } from '../support'
+import { describeCells, partitionOf } from '../support'
 
 let world: DamageWorld
 
@@ -43,7 +44,8 @@ test('scrub: a bit has flipped, or a file is missing: the rest can be read', asy
 test('scrub: a damaged table has dropped partitions: their cells stay away', async () => {
   const disk = world.disk.copy()
   const client = await openDamaged(disk)
-  await client.store.drop(Array.from({ length: PARTITIONS >> 3 }, (_, i) => 8 * i + 1))
+  const key = cellKey((await client.all())[0]!, 0)
+  await client.store.drop([partitionOf(keyHash(key, 0, key.length))])
   const before = describeCells(await client.all())
   await client.store.close()
   // This bit is in the header, so no cell is lost.
