@@ -174,7 +174,7 @@ export class Operator {
       const source = machines.removed.has(node) ? 'start' : 'log'
       return [{ source, node, message: `${line?.event}: ${reason}`, advice: `${advice}` }]
     }
-    return status.problems.map(({ node: about, message, advice }) => {
+    return (status.problems ?? []).map(({ node: about, message, advice }) => {
       const index = cluster.contactPoints.indexOf(about)
       return { source: 'status', node: index < 0 ? node : index, message, advice }
     })
