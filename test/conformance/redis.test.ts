@@ -150,7 +150,8 @@ describe('conformance: Redis itself', () => {
       cleanup.add(() => [redis, ours].map((connection) => connection.close()))
       const all = (await ours.ask('COMMAND', 'LIST')) as string[]
       // EXEC counts its arguments itself, since it ends a transaction also when they are too many.
-      const names = all.filter((name) => !name.startsWith('cassio.') && name !== 'exec')
+      // Redis has SENTINEL only when it runs as a Sentinel.
+      const names = all.filter((name) => !/^(cassio\..*|exec|sentinel)$/.test(name))
       expect(names.length).toBeGreaterThan(40)
       const [theirs, own] = await Promise.all(
         [redis, ours].map(async (connection) => {

@@ -19,6 +19,7 @@ import { CqlLoader } from '../protocols/cql/cql-loader'
 import type { HealthSource } from '../protocols/http/health'
 import { HttpGateway } from '../protocols/http/http-gateway'
 import type { ClientSession } from '../protocols/native/client-session'
+import { guideSentinelClients } from '../protocols/redis/commands/server/sentinel'
 import { RespGateway } from '../protocols/redis/resp-gateway'
 import { Coordinator } from '../replication/coordinator/coordinator'
 import { RepairService } from '../replication/repair/repair-service'
@@ -272,6 +273,7 @@ function connectCluster(
     membership,
     load: reports.load,
     intervalMs: settings.gossipIntervalMs,
+    defaultLevel: settings.defaultLevel,
     ports: { buggify, tuning, logger, random, time, regular },
   })
   const members = new MembersService({
@@ -314,7 +316,15 @@ function connectCluster(
 
 function connectKeyServices(
   { parts, transport, owner }: Wiring,
-  { coordinator, repair, membership, members, loads, reports }: Replication & Cluster,
+  {
+    coordinator,
+    repair,
+    membership,
+    members,
+    loads,
+    reports,
+    gossipService,
+  }: Replication & Cluster,
 ): KeyServices {
   const { settings, store, stamper, counters, serial, transactions, calls, audit, ports } = parts
   const { clock, usage } = ports
@@ -379,6 +389,7 @@ function connectKeyServices(
   const context: NodeContext = new NodeContext({
     machine,
     ttlLease,
+    namedNode: gossipService.namedNode,
     bucket: { read: (name, deadlineMs) => bucket.read(name, deadlineMs) },
     budgets,
     settings,
@@ -510,6 +521,7 @@ function connectProtocols(
     view: () => membership.view,
     nowMs,
   })
+  guideSentinelClients(redis)
   const gate = new StartGate(ports.timers, nowMs, () => hasStarted(parts, below))
   const cql = new CqlLoader(below.tables)
   const http = new HttpGateway(owner, context, ports.clock, sql, gate, redis, cql)

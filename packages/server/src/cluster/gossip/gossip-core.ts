@@ -150,9 +150,12 @@ export class GossipCore {
     return this.detectorOf(nodeId)?.phi(nowMs) ?? 0
   }
 
-  /** The failure detector's verdict: whether a node counts as dead because of its silence. */
-  suspects(nodeId: string, nowMs: number): boolean {
-    return this.phi(nodeId, nowMs) >= this.options.phiThreshold
+  /**
+   * The failure detector's verdict: whether a node counts as dead because of its silence.
+   * @param share Below 1, the verdict comes after this share of the usual silence.
+   */
+  suspects(nodeId: string, nowMs: number, share = 1): boolean {
+    return this.phi(nodeId, nowMs) >= this.options.phiThreshold * share
   }
 
   /** The latest state of a node; undefined if none has arrived. */

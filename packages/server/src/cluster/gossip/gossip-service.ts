@@ -20,6 +20,7 @@ import type { Membership } from '../topology/membership'
 import type { NodeIdentity } from '../topology/node-identity'
 import type { EndpointState } from './endpoint-state'
 import { GossipCore } from './gossip-core'
+import { NamedNode } from './named-node'
 import { PeerReadiness } from './peer-readiness'
 import { RestingLinks } from './resting-links'
 import { SeatCounters } from './seat-counters'
@@ -49,6 +50,11 @@ const STALL_INTERVALS = 5
 const GAP_MAX_INTERVALS = 2
 /** How many gaps between heartbeats the failure detector remembers. */
 const PHI_WINDOW = 100
+/**
+ * `NamedNode` gives a member up after this share of the silence that makes it suspected: 2.6 s by
+ * default. That leaves time to agree on another within five seconds.
+ */
+const NAMED_SILENCE_SHARE = 0.7
 
 export function gossipCoreFor(
   { nodeId, generation }: Pick<NodeIdentity, 'nodeId' | 'generation'>,
@@ -95,11 +101,12 @@ interface SerialSupport {
 
 export interface GossipServiceParts {
   readonly core: GossipCore
-  readonly clocks: Pick<Stamper, 'onPeerClocks' | 'timedReading' | 'setPeers'>
+  readonly clocks: Pick<Stamper, 'onPeerClocks' | 'timedReading' | 'setPeers' | 'refusal'>
   readonly serial: SerialSupport
   readonly membership: Membership
   readonly load: () => NodeLoad
   readonly intervalMs: number
+  readonly defaultLevel: NodeSettings['defaultLevel']
   readonly ports: GossipServicePorts
 }
 
@@ -111,6 +118,7 @@ export interface GossipServiceParts {
  * - `SeatCounters` replaces that exchange by one message with a counter for each member, indexed by
  *   its seat (its number in the cluster map);
  * - `RestingLinks` closes idle links;
+ * - `NamedNode` chooses the node that Redis clients get as their master;
  * - `PeerReadiness` decides when a node that has just started is ready.
  *
  * A silent peer is declared dead in three steps:
@@ -127,6 +135,7 @@ export class GossipService {
   /** Peers that were logged as not answering. */
   private readonly hanging = new Set<PeerLink>()
   readonly peerReadiness = new PeerReadiness()
+  readonly namedNode: NamedNode
   private isLeaving = false
   private latestLoad: NodeLoad | undefined
   private loadedMs = 0
@@ -152,6 +161,16 @@ export class GossipService {
     this.links = new RestingLinks(parts.ports)
     this.targets = new Rotation(parts.ports.random)
     this.stateTargets = new Rotation(parts.ports.random)
+    const { core, membership, clocks, ports } = parts
+    const idOf = (seat: number) => membership.view!.map.seats[seat]!
+    this.namedNode = new NamedNode({
+      view: () => membership.view,
+      isSilent: (seat) => core.suspects(idOf(seat), ports.time.nowMs, NAMED_SILENCE_SHARE),
+      isReadOnly: (seat) => core.stateOf(idOf(seat))?.readOnly === true,
+      hasBadClock: () => clocks.refusal()?.code === 'CASSIO_STAMP_AHEAD',
+      isLeaving: () => this.isLeaving,
+      defaultLevel: parts.defaultLevel,
+    })
   }
 
   start(): void {
@@ -225,7 +244,7 @@ export class GossipService {
     const { core, membership, clocks, serial, ports } = this.parts
     const message = unpack(body)
     const fields = (message ?? {}) as Partial<Record<string, unknown>>
-    const { epoch, areAllSerial, uses, leaving, monotonicMs } = fields
+    const { epoch, areAllSerial, uses, leaving, monotonicMs, named } = fields
     const peer = membership.peerAt(address)
     if (sender.hasAsked && peer?.isUsable === true) peer.wake()
     sender.hasAsked = false
@@ -251,6 +270,7 @@ export class GossipService {
     }
     if (core.stateOf(nodeId)?.generation !== before) this.clearSuspicion(nodeId)
     if (peer?.isUsable === true && leaving === true) peer.isLeaving = true
+    this.namedNode.onReport(nodeId, named)
     if (peer?.open === true && answer !== undefined)
       peer.link!.sendPacked(MessageType.GOSSIP, answer)
   }
@@ -316,11 +336,12 @@ export class GossipService {
     const { nowMs } = ports.time
     const isSmall = peers.length <= this.reportedPeersMax
     const isOverdue = this.usesSeats && nowMs > this.beatMs + STALL_INTERVALS * intervalMs
+    const hasClaimed = this.namedNode.beat()
     const content = this.usesSeats ? this.seatBeat(nowMs) : this.digestBeat(isSmall)
     const message = this.packed(content)
     const open = peers.filter((peer) => peer.open)
     const rotation = 'states' in content ? this.stateTargets : this.targets
-    const targets = isSmall || isOverdue ? open : rotation.next(open, FANOUT)
+    const targets = isSmall || isOverdue || hasClaimed ? open : rotation.next(open, FANOUT)
     for (const { link } of targets) link!.send(MessageType.GOSSIP, message)
     membership.tick()
     this.updateVerdicts()
@@ -364,12 +385,14 @@ export class GossipService {
     const { clocks, membership, serial } = this.parts
     const { stampTimeMs, ...both } = clocks.timedReading
     const isImplied = membership.view?.hasBaseline === true
+    const named = this.namedNode.report
     return pack({
       ...content,
       ...both,
       ...(stampTimeMs !== both.wallMs && { stampTimeMs }),
       epoch: membership.epoch,
       ...(this.isLeaving && { leaving: true }),
+      ...(named && { named }),
       ...(!isImplied && serial.areAllUpgraded && { areAllSerial: true }),
     })
   }

@@ -5,7 +5,7 @@ import type { ClientKeyspace } from '../../services/keys/client-keyspace'
 import { checkRequest, type KeyUse } from '../../services/keys/request-guards'
 import type { Caller, CommandSpec } from './command'
 import { ReplyError } from './protocol/reply'
-import { isEventChannel } from './pubsub/channel-access'
+import { isReservedChannel } from './pubsub/channel-access'
 import {
   isAllowed,
   type RequiredPermission,
@@ -120,6 +120,6 @@ function noPermission(refusal: CassioError, action: string): Error {
 }
 
 function channelNeed(use: RequiredPermission['of'], channel: Buffer): Need {
-  if (!isEventChannel(channel)) return 'channel'
+  if (!isReservedChannel(channel)) return 'channel'
   return use === 'publish' ? 'root' : 'read'
 }

@@ -5,7 +5,7 @@ import type { ClientKeyspace } from '../../services/keys/client-keyspace'
 import { Glob } from './arguments/glob'
 import type { CommandSpec } from './command'
 import { keysOf } from './multi-key-command'
-import { isEventChannel, mayMatch, maySubscribe } from './pubsub/channel-access'
+import { isReservedChannel, mayMatch, maySubscribe } from './pubsub/channel-access'
 import { findSubcommand } from './subcommands'
 
 /**
@@ -77,12 +77,12 @@ export function isAllowed(
       return permissions.mayUse(demand.need, demand.name)
     case 'publish': {
       const { name } = demand
-      return !isEventChannel(name) && permissions.publish.has(name, 0, name.length)
+      return !isReservedChannel(name) && permissions.publish.has(name, 0, name.length)
     }
     case 'subscribe':
       return maySubscribe(permissions, demand.name, keyspace)
     case 'pattern':
-      return mayMatch(permissions, new Glob(demand.name).prefix, keyspace)
+      return mayMatch(permissions, demand.name, new Glob(demand.name), keyspace)
   }
 }
 

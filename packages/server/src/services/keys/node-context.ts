@@ -6,6 +6,7 @@ import type { NodeSettings } from '../../base/common/options'
 import type { TransportPorts } from '../../base/transport/transport-ports'
 import type { AccessControl } from '../../cluster/access/access-control'
 import type { Login } from '../../cluster/access/login'
+import type { NamedNode } from '../../cluster/gossip/named-node'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import type { FeatureGate } from '../../cluster/topology/feature-gate'
 import type { Membership } from '../../cluster/topology/membership'
@@ -37,6 +38,7 @@ export interface NodeContextParts {
   readonly keyService: KeyService
   readonly collections: CollectionReader
   readonly membership: Membership
+  readonly namedNode: NamedNode
   readonly ttlLease: TtlLease
   readonly watches: Watches
   readonly reports: NodeReports
@@ -78,6 +80,7 @@ export class NodeContext {
   readonly access: AccessControl
   readonly bucket: BucketChunks
   readonly ttlLease: TtlLease
+  readonly namedNode: NamedNode
   readonly call: NodeContextParts['call']
   /** Keyspace 0, in which clients begin. Its methods look up the other keyspaces. */
   readonly keyspace: ClientKeyspace
@@ -97,6 +100,7 @@ export class NodeContext {
     this.access = parts.access
     this.bucket = parts.bucket
     this.ttlLease = parts.ttlLease
+    this.namedNode = parts.namedNode
     this.call = parts.call
     this.keyspace = new ClientKeyspace({
       map: () => this.coordinator.shared.view?.map,

@@ -41,6 +41,7 @@ describe('mutual use', () => {
       membership: { peerAt: () => undefined, view: undefined } as never,
       load: () => ({}) as never,
       intervalMs: 200,
+      defaultLevel: 'QUORUM',
       ports: { time: { nowMs: 0 } } as never,
     })
     const view = viewWith([0, 1, 2])

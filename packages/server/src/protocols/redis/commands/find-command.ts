@@ -21,7 +21,8 @@ export function findCommand(request: RequestReader, client: ClientStatus): Comma
   const name = request.commandName()
   const command = COMMANDS.get(name)
   if (!isAuthorized && command?.spec.flags.includes('no_auth') !== true) {
-    return client.refuseAnonymous('NOAUTH Authentication required.')
+    const advice = name === 'sentinel' ? ' Give the client a login for its Sentinels, too.' : ''
+    return client.refuseAnonymous(`NOAUTH Authentication required.${advice}`)
   }
   if (command === undefined) return unsupported(name) ?? unknownCommand(request)
   const { arity } = command.spec

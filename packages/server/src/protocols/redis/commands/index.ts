@@ -21,6 +21,7 @@ import { CASSIOPEIA_COMMANDS } from './server/cassiopeia'
 import { commandCommand } from './server/command'
 import { FLUSH_COMMANDS } from './server/flush'
 import { INFO_COMMANDS } from './server/info'
+import { SENTINEL_COMMANDS } from './server/sentinel'
 import { SERVER_COMMANDS } from './server/server'
 import { SLOW_LOG_COMMANDS } from './server/slow-log'
 import { SET_COMMANDS } from './sets/sets'
@@ -41,6 +42,7 @@ const SPECS = [
   ...SERVER_COMMANDS,
   aclCommand((name) => COMMANDS.get(name)?.spec),
   ...INFO_COMMANDS,
+  ...SENTINEL_COMMANDS,
   ...MEMORY_COMMANDS,
   ...SLOW_LOG_COMMANDS,
   ...STRING_COMMANDS,

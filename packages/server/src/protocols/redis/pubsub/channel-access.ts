@@ -1,6 +1,8 @@
 import { beginsWith, type Permissions } from '@cassiopeia/protocol'
 import type { ClientKeyspace } from '../../../services/keys/client-keyspace'
+import type { Glob } from '../arguments/glob'
 import { EVENT_CHANNELS, eventChannelOf } from './keyspace-events'
+import { isSentinelChannel } from './sentinel-channels'
 
 /**
  * Decides who may receive which messages. An ordinary channel needs a channel grant. A keyspace
@@ -12,8 +14,12 @@ import { EVENT_CHANNELS, eventChannelOf } from './keyspace-events'
 
 const EVENT_BYTES = Buffer.from(EVENT_CHANNELS)
 
-/** Whether this is a notification channel. Only root may publish there, to prevent forgery. */
-export function isEventChannel(channel: Buffer): boolean {
+/** Whether the nodes publish on this channel. Of the users only root may, to prevent forgery. */
+export function isReservedChannel(channel: Buffer): boolean {
+  return isEventChannel(channel) || isSentinelChannel(channel)
+}
+
+function isEventChannel(channel: Buffer): boolean {
   return beginsWith(channel, 0, channel.length, EVENT_BYTES)
 }
 
@@ -22,22 +28,21 @@ export function maySubscribe(
   channel: Buffer,
   keyspace: ClientKeyspace,
 ): boolean {
-  if (permissions.isRoot) return true
+  if (permissions.isRoot || isSentinelChannel(channel)) return true
   const about = aboutKeys(channel, keyspace)
   if (about === undefined) return permissions.subscribe.has(channel, 0, channel.length)
   const { prefix, key } = about
   return key === undefined ? mayReadSome(permissions, prefix) : permissions.mayRead(key)
 }
 
-/**
- * Whether a pattern may be subscribed to. `mayReceive` still decides on each message.
- * @param start The bytes with which all matches of the pattern begin.
- */
+/** Whether a pattern may be subscribed to. `mayReceive` still decides on each message. */
 export function mayMatch(
   permissions: Permissions,
-  start: Buffer,
+  pattern: Buffer,
+  { prefix: start }: Glob,
   keyspace: ClientKeyspace,
 ): boolean {
+  if (isSentinelChannel(pattern)) return true
   const key = aboutKeys(start, keyspace)?.key
   if (key !== undefined) return mayReadSome(permissions, key)
   const isReadable = ({ prefix }: ClientKeyspace) => mayReadSome(permissions, prefix)
@@ -51,7 +56,7 @@ export function mayReceive(
   message: Buffer,
   keyspace: ClientKeyspace,
 ): boolean {
-  if (permissions.isRoot) return true
+  if (permissions.isRoot || isSentinelChannel(channel)) return true
   const about = aboutKeys(channel, keyspace)
   if (about === undefined) return permissions.subscribe.has(channel, 0, channel.length)
   return permissions.mayRead(about.key ?? Buffer.concat([about.prefix, message]))

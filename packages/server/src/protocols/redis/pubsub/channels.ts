@@ -151,7 +151,12 @@ export class Channels {
         maySubscribe(permissions, Buffer.from(name, 'latin1'), this.keyspace),
       ) &&
       [...patterns].every((name) =>
-        mayMatch(permissions, this.patterns.get(name)!.glob.prefix, this.keyspace),
+        mayMatch(
+          permissions,
+          Buffer.from(name, 'latin1'),
+          this.patterns.get(name)!.glob,
+          this.keyspace,
+        ),
       )
     )
   }

@@ -8,7 +8,7 @@ const UNSUPPORTED: ReadonlySet<string> = new Set(
     'geodist geohash geopos georadius georadius_ro georadiusbymember ' +
     'georadiusbymember_ro geosearch geosearchstore lastsave latency lcs lolwut migrate ' +
     'module monitor pfadd pfcount pfdebug pfmerge pfselftest psync readonly ' +
-    'readwrite replconf replicaof restore restore-asking role save shutdown slaveof ' +
+    'readwrite replconf replicaof restore restore-asking save shutdown slaveof ' +
     'spublish ssubscribe sunsubscribe swapdb sync wait waitaof'
   ).split(' '),
 )

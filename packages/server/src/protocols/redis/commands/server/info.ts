@@ -91,7 +91,7 @@ function sections(session: RespSession, status: NodeStatus): Readonly<Record<str
       redis_mode: 'standalone',
       ...(usage && { arch_bits: usage.archBits }),
       cassiopeia_version: status.version,
-      run_id: status.nodeId.replaceAll('-', '').padEnd(40, '0'),
+      run_id: runIdOf(status.nodeId),
       tcp_port: parseAddress(ownMachineAddress(node.settings)).port,
       server_time_usec: Math.floor(node.wallMs()) * 1000,
       uptime_in_seconds: uptime,
@@ -138,6 +138,11 @@ function sections(session: RespSession, status: NodeStatus): Readonly<Record<str
   }
 }
 
+/** A node's id in the form of Redis: 40 hexadecimal digits. */
+export function runIdOf(nodeId: string): string {
+  return nodeId.replaceAll('-', '').padEnd(40, '0')
+}
+
 /** One numbered field for each datacenter, as Redis has for its replicas. */
 function datacenterFields({ datacenters = [] }: NodeStatus): Fields {
   return Object.fromEntries(
@@ -150,7 +155,7 @@ function datacenterFields({ datacenters = [] }: NodeStatus): Fields {
 }
 
 /** Clients send writes to a "master". A read-only node poses as a replica of a writable node. */
-function replicationFields({ members, nodeId }: NodeStatus, isReadOnly: boolean): Fields {
+export function replicationFields({ members, nodeId }: NodeStatus, isReadOnly: boolean): Fields {
   if (!isReadOnly) return { role: 'master', connected_slaves: 0 }
   const writer = members.find(({ id, state, readOnly }) => {
     return id !== nodeId && state === 'alive' && readOnly !== true
