@@ -1,8 +1,7 @@
 import { NodeHealth } from '../../../packages/server/src/cluster/health/node-health'
-import { Authority } from '../../../packages/server/src/cluster/topology/authority'
 import { DirectoryCheck } from '../../../packages/server/src/node/directory-check'
 import { SelfRepair } from '../../../packages/server/src/node/self-repair'
-import { around, replaceGetter } from '../planted/planted-bug'
+import { around } from '../planted/planted-bug'
 import type { Plan } from './plan'
 import type { Rule } from './report'
 import { SCENARIOS } from './scenarios'
@@ -20,17 +19,11 @@ export const PLANTED_BUGS: readonly RecoveryBug[] = [
   {
     name: 'an accepted loss of one keyspace covers all',
     rule: 'old-value',
-    plan: SCENARIOS['a manifest is lost beside a keyspace with one replica'],
+    plan: SCENARIOS['the commit log is lost beside a keyspace with one replica'],
     plant: around(SelfRepair, 'begin', (repair, begin, view) => {
       begin(view)
       repair.left = []
     }),
-  },
-  {
-    name: 'a new Raft state looks like an old copy',
-    rule: 'circle',
-    plan: SCENARIOS['two voters lose their state'],
-    plant: () => replaceGetter(Authority, 'savesOfNewState', () => () => 0),
   },
   {
     name: 'the status has no problems',

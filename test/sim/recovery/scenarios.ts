@@ -2,6 +2,7 @@ import type { Harm, Incident, Plan } from './plan'
 
 const flip = (file: string): Harm => ({ kind: 'flip', file, which: 0, where: 0.5 })
 const LOST_TABLE: Harm = { kind: 'delete', file: 'tables/', which: 0, where: 0 }
+const LOST_LOG: Harm = { kind: 'delete', file: 'commit-log/', which: 0.99, where: 0 }
 const BAD_SECTOR: Harm = { kind: 'sector', file: 'tables/', which: 0, where: 0.5 }
 const SNAPSHOT: Harm = { kind: 'snapshot' }
 
@@ -19,8 +20,8 @@ export const SCENARIOS = {
   'two voters lose their state': plan(atOnce([flip('raft'), flip('raft')]), { seed: 2 }),
   'all voters lose their state': plan(atOnce([flip('raft'), flip('raft'), flip('raft')])),
   'an SSTable has a bad sector': plan(atOnce([BAD_SECTOR])),
-  'a manifest is lost beside a keyspace with one replica': plan(
-    atOnce([flip('MANIFEST')], { absent: [2, 1] }),
+  'the commit log is lost beside a keyspace with one replica': plan(
+    atOnce([LOST_LOG], { absent: [2, 1] }),
     { factors: [3, 1] },
   ),
   'snapshots were taken during a change of voters': plan(atOnce([SNAPSHOT, SNAPSHOT, SNAPSHOT]), {
