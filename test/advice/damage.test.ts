@@ -40,6 +40,25 @@ Operator.test('an only copy is damaged: that is accepted', ONE, async (operator)
   await acceptDamage(operator, 0)
 })
 
+Operator.test('the log of an only copy is damaged: its writes are kept', ONE, async (operator) => {
+  await operator.withClient((client) => client.set('lost', 'flipped'))
+  await operator.withClient((client) => client.set('later', 1))
+  operator.kill(0)
+  const disk = operator.disk(0)
+  const log = disk.paths().findLast((path) => path.endsWith('.log'))!
+  disk.flipBit(log, 8 * disk.peek(log).indexOf('flipped'))
+  await operator.start(0)
+  await operator.log(0)
+  const [command] = operator.heed(
+    'To keep the later writes of its log, run … after the next start.',
+  )
+  await acceptDamage(operator, 0)
+  operator.kill(0)
+  await operator.type(command!)
+  await operator.start(0)
+  expect(await operator.withClient((client) => client.get('later'))).toBe(1)
+})
+
 Operator.test('a block is damaged: the node is replaced', SMALL_TABLES, async (operator) => {
   await operator.writeTables()
   operator.kill(1)

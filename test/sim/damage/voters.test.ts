@@ -1,7 +1,9 @@
+import { pack } from '@cassiopeia/protocol'
+import { writeRecord } from '@cassiopeia/storage'
 import type { Membership } from '../../../packages/server/src/cluster/topology/membership'
 import { deepOnly } from '../../tiers'
 import { type Copy, copyOf, putBack } from './damages'
-import { expectWhole, fill } from './operator'
+import { expectWhole, fill, options } from './operator'
 import { Scene } from './scene'
 
 const RUNNING_MS = 12_000
@@ -148,3 +150,63 @@ test.each([3, ...deepOnly(4, 5)])(
       await expectWhole(scene)
     }, nodes),
 )
+
+function leaderFirst(scene: Scene): [number, number, number] {
+  const rank = (node: number) => Number(!authorityOf(scene, node).isLeader)
+  return indexes(scene).sort((a, b) => rank(a) - rank(b)) as [number, number, number]
+}
+
+test.each([3, ...deepOnly(1)])(
+  'voters: only a silent voter knows %d changes: its return undoes no later ones',
+  (count) =>
+    Scene.run(async (scene) => {
+      const { cluster, client } = scene
+      await prepare(scene)
+      const [silent, damaged, behind] = leaderFirst(scene)
+      cluster.kill(behind)
+      const older = copyOf(cluster.machine(damaged).disk)
+      for (let i = 0; i < count; i += 1) await create(scene, `forgotten${i}`)
+      await client.keyspace('forgotten0').set('old', 1, options)
+      cluster.kill(silent)
+      restore(scene, [damaged], [older])
+      remove(scene, [damaged], 'raft')
+      await cluster.restart(behind)
+      await accept(scene, [damaged])
+      await create(scene, 'second')
+      await client.keyspace('second').set('new', 1, options)
+      await supervise(scene, indexes(scene), 5_000)
+      await expectOneMap(scene, indexes(scene), 'second')
+      const all = { consistency: 'ALL', ...options } as const
+      expect(await client.keyspace('second').getMany(['old', 'new'], all)).toEqual([undefined, 1])
+    }),
+)
+
+test('voters: a map is lost, and the last change in the log was overruled: it is not used', () =>
+  Scene.run(async (scene) => {
+    const { cluster } = scene
+    await create(scene, 'first')
+    const [former, ...others] = leaderFirst(scene)
+    for (const node of others) cluster.kill(node)
+    const { epoch, members } = cluster.node(former).context.view!.map
+    const change = { epoch, members: members.map((member) => ({ ...member, rack: 'other' })) }
+    await Promise.race([authorityOf(scene, former).propose(change), scene.sleep(500)])
+    remove(scene, [former], 'cluster-map')
+    await Promise.all(others.map((node) => cluster.restart(node)))
+    await create(scene, 'second')
+    await accept(scene, [former])
+    await expectOneMap(scene, indexes(scene), 'second')
+  }))
+
+test('voters: an earlier release has marked two states as outdated: they are learnt again', () =>
+  Scene.run(async (scene) => {
+    await create(scene, 'first')
+    const [, ...followers] = leaderFirst(scene)
+    for (const node of followers) {
+      const state = { ...authorityOf(scene, node).voterState!.state, outdated: true }
+      scene.cluster.kill(node)
+      const { disk } = scene.cluster.machine(node).restart()
+      await writeRecord(disk, '/data/raft', pack({ format: 1, state }))
+    }
+    await supervise(scene, followers, 5_000)
+    await expectOneMap(scene, indexes(scene), 'first')
+  }))

@@ -151,7 +151,8 @@ export class SelfRepair {
         void this.checkRecords()
       }
     }
-    const isNeeded = this.hasBlockDamage || this.parts.check.record.losses.length > 0
+    const isNeeded =
+      this.hasBlockDamage || authority.hasLostState || this.parts.check.record.losses.length > 0
     if (view === undefined || !isNeeded) return
     // After a failure, the next tick tries again.
     this.working ??= this.work(view, nowMs, authority)
@@ -202,6 +203,12 @@ export class SelfRepair {
     this.hasBlockDamage = false
     await check.aside.link(damages)
     const { replicas, kept: _, ...record } = check.record
+    // An earlier release may have marked the Raft state as outdated without recording the loss.
+    if (authority.hasLostState && !this.has('votes')) {
+      const cause = record.losses.length > 0 ? record.cause! : 'its Raft state is an old copy'
+      const losses = [...record.losses, 'votes' as const]
+      return check.save({ ...check.record, losses, cause, areVotesAccepted: false })
+    }
     if (record.losses.length === 0) return damages.length > 0 ? check.aside.trim() : undefined
     // The former files may take the space of the rebuild. They stay until it is known to progress.
     if (store.isDiskLow && this.left.length < this.total) await check.aside.trim(0)

@@ -10,12 +10,6 @@ import type { PlannedChange } from './plan/plan'
 import { refuse } from './plan/plan-input'
 
 /**
- * A `Takeover` skips this many keyspace ids. The lost Raft voters may have created keyspaces that
- * the survivors do not know, and clients or tokens may still refer to those ids.
- */
-const SKIPPED_KEYSPACES = 10_000
-
-/**
  * Returns the successor: the member that removes the `lost` datacenters if the surviving voters
  * cannot elect a leader. It is the live survivor with the lowest seat (number in the cluster map).
  * Returns undefined if the voters can elect a leader. Pure.
@@ -115,12 +109,7 @@ export class Takeover {
       if (membership.latest !== view.map) throw busy('the cluster map has just changed')
       checkTime()
       const voters = [view.map.seats[view.ownIndex]!]
-      const next = afterLostVoters(view.map, { ...change, voters, featureLevel })
-      const { keyspacesCreated } = next
-      const map: ClusterMap = {
-        ...next,
-        ...(keyspacesCreated && { keyspacesCreated: keyspacesCreated + SKIPPED_KEYSPACES }),
-      }
+      const map = afterLostVoters(view.map, { ...change, voters, featureLevel })
       await membership.changes.authority.recover(map)
       logger.warn('this node decides on members from now on; a lost datacenter is removed', {
         epoch: map.epoch,

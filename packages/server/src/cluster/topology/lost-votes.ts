@@ -14,11 +14,16 @@
  * The newest cluster map of all members then replaces the log (`stateOfMap`). Each voter derives
  * the same state from that map, and the voters hold an ordinary election.
  *
+ * After `accept-damage`, a voter does not wait for silent nodes. If they may be the only ones that
+ * know a change, it skips epochs as `--recover` does. Otherwise a returning node could have another
+ * map of the same epoch, or could replace all later changes by its own.
+ *
  * Rejected: letting such a voter vote with an empty or old log. Two of them could elect a leader
  * that overwrites committed entries.
  *
  * @see Liskov and Cowling, "Viewstamped Replication Revisited", 2012, section 4.3.
  */
+import type { ClusterMap } from '@cassiopeia/protocol'
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import {
   type Authority,
@@ -29,6 +34,7 @@ import {
   type VoterState,
 } from './authority'
 import type { ClusterView } from './cluster-view'
+import { afterLostVoters } from './map-change'
 import { isOnlyVoter, votersOf } from './voters'
 
 const TIMEOUT_MS = 5_000
@@ -58,21 +64,33 @@ export async function relearnVotes(
   // Another member may have become a voter since this map, or may have recovered.
   const members = view.map.members.map(({ id }) => id)
   if (isMostLost || silent.length > 0) await askVoters(view, calls, members, answers)
-  const isForced =
-    (isAccepted && !isOnlyVoter(view.map, own)) ||
-    [...answers.values()].some((answer) => answer?.hasRecovered)
+  const hasRecovered = [...answers.values()].some((answer) => answer?.hasRecovered)
+  const isForced = hasRecovered || (isAccepted && !isOnlyVoter(view.map, own))
   // A silent lane of this machine may come from the same old copy, and wait for the leader's map.
   const isExcused = (seat: number) => isForced || (view.isOnOwnMachine(seat) && !view.isOneMachine)
   if (silent.length > 0 && !isForced) return
   const states = [...answers.values()].flatMap((answer) => answer?.state ?? [])
-  if (isMostLost && !isComplete(latestOf(states), answers)) {
+  if ((isMostLost || (silent.length > 0 && !hasRecovered)) && !isComplete(states, answers)) {
+    // Otherwise the silent voters may have a leader.
+    if (2 * voters.filter((id) => silent.includes(id)).length >= voters.length) return
     if (!(await isNewestOfAll(view, calls, isExcused))) return
+    if (isForced && !hasRecovered && [...answers.values()].includes(undefined)) {
+      return skipEpochs(authority, view.map, latestOf(states))
+    }
     states.push(stateOfMap(view.map))
   }
   const latest = latestOf(states)
   if (latest === undefined) return
   const term = Math.max(...states.map((each) => each.term))
   await authority.adopt({ ...latest, term, vote: own })
+}
+
+/** Continues from the newer of a map and a log. The log's last change may have been committed. */
+async function skipEpochs(authority: Authority, map: ClusterMap, log?: RaftState): Promise<void> {
+  const logged = log && mapOfLog(log)
+  const newest = logged !== undefined && logged.epoch > map.epoch ? logged : map
+  if (!authority.hasLostState) return
+  await authority.recover(afterLostVoters(newest, { epoch: newest.epoch }))
 }
 
 /** Adds the answers of these members, and of the further voters that the answers name. */
@@ -101,7 +119,8 @@ function latestOf(states: readonly RaftState[]): RaftState | undefined {
 }
 
 /** Whether most voters of the latest log have a state. That log then has all committed entries. */
-function isComplete(latest: RaftState | undefined, answers: Answers): boolean {
+function isComplete(states: readonly RaftState[], answers: Answers): boolean {
+  const latest = latestOf(states)
   if (latest === undefined) return false
   const { voters, next = voters } = configurationOf(latest)
   return [voters, next].every((ids) => 2 * ids.filter((id) => answers.get(id)).length > ids.length)

@@ -87,20 +87,24 @@ export function applyChange(map: ClusterMap, change: MapChange, isDraft = false)
 const SKIPPED_EPOCHS = 100_000
 /** Lost voters are assumed to have given fewer numbers than this to CQL tables and columns. */
 const SKIPPED_CQL_NUMBERS = 100_000
+/** Lost voters are assumed to have created fewer keyspaces than this. */
+const SKIPPED_KEYSPACES = 10_000
 
 /**
  * Applies a change that removes lost voters, and that one node makes alone. The lost voters may
  * have gone on changing the map, and clients may have seen those maps. So the new map skips epochs
  * to be newer than any of them. A watch's cursor may come from such a map too, and must seem older
  * than the changes made here. So the removed members and `factorEpoch` (when a factor or scheme
- * last changed) also get the new epoch. The counter of the CQL schema skips numbers too, so that no
- * new table inherits the cells of a table that only the lost voters knew. Pure.
+ * last changed) also get the new epoch. The counters of keyspaces and of the CQL schema skip
+ * numbers too, so that no new keyspace or table inherits the cells or the tokens of one that only
+ * the lost voters knew. Pure.
  */
 export function afterLostVoters(map: ClusterMap, change: MapChange): ClusterMap {
   const next = applyChange(map, change)
   const epoch = next.epoch + SKIPPED_EPOCHS
   const removed = next.removed.map((node) => (node.epoch > map.epoch ? { ...node, epoch } : node))
   const recordsFactors = featureLevelOf(next) >= FeatureLevel.factorEpoch
+  const hasKeyspaces = featureLevelOf(next) >= FeatureLevel.keyspaces
   const cqlSchema = next.cqlSchema && {
     ...next.cqlSchema,
     lastNumber: next.cqlSchema.lastNumber + SKIPPED_CQL_NUMBERS,
@@ -110,6 +114,7 @@ export function afterLostVoters(map: ClusterMap, change: MapChange): ClusterMap 
     epoch,
     removed,
     ...(recordsFactors && { factorEpoch: epoch }),
+    ...(hasKeyspaces && { keyspacesCreated: (next.keyspacesCreated ?? 0) + SKIPPED_KEYSPACES }),
     ...(cqlSchema && { cqlSchema }),
   }
 }
