@@ -14,6 +14,7 @@
  * - `digest/` hashes partitions, so that replicas can compare them.
  * - `manifest/` lists the live files.
  * - `values/` reads and writes large values outside tables.
+ * - `salvage/` recovers the intact cells of a damaged store.
  * - `record-file` stores small records, such as a node's identity.
  * - `rereading-disk` makes bad sectors look like other damage to all of these.
  */
@@ -63,9 +64,20 @@ export type { SkippingCursor } from './merge/cell-cursor'
 export { SkippingMerge } from './merge/skipping-merge'
 export { checkFeatureLevelMax, openCellStore, openStore } from './open-store'
 export { pendingBytesFor, STORE_OPTIONS, type StoreOptions, type SyncMode } from './options'
-export { damageOfRecord, readRecord, writeRecord } from './record-file'
+export { damageOfRecord, readRecord, restoreRecords, writeRecord } from './record-file'
 export { RereadingDisk } from './rereading-disk'
+export type { SalvageReport } from './salvage/salvage'
 export * from './store'
 export type { BeginningRule } from './table/filters/beginnings'
 export type { Compression } from './table/table-info'
 export { type Watermark, WatermarkedDisk, Watermarks, watermarksOf } from './watermarks'
+
+/** Loads the code that makes a new manifest from a store's other files. */
+export function loadSalvage(): typeof import('./salvage/salvage') {
+  return require('./salvage/salvage')
+}
+
+/** Loads the code that gives up damaged blocks. */
+export function loadScrub(): typeof import('./salvage/scrub') {
+  return require('./salvage/scrub')
+}

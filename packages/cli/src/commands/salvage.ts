@@ -34,7 +34,9 @@ export async function runSalvage(directory: string, flags: SalvageFlags, io: Io)
 
 function render(stores: readonly Salvaged[], { setAside }: SalvageFlags): string[] {
   if (stores.length === 0) {
-    const more = setAside ? 'No files are set aside.' : 'After accept-damage, add --set-aside.'
+    const more = setAside
+      ? 'No files are set aside, or other nodes have all their data.'
+      : 'After accept-damage, add --set-aside.'
     return [`No manifest is lost, so nothing was changed. ${more}`]
   }
   return [

@@ -13,6 +13,7 @@ import {
 import {
   damageOfRecord,
   loadSalvage,
+  RereadingDisk,
   readRecord,
   removeIfThere,
   type SalvageReport,
@@ -23,10 +24,12 @@ import {
 import { ClusterView } from '../cluster/topology/cluster-view'
 import { DiskMark } from '../cluster/topology/disk-mark'
 import { readIdentity, readLastGeneration } from '../cluster/topology/node-identity'
-import { hasOnlyCopy, type LossRecord, ownPartitions } from './directory-check'
+import { isOnlyCopy, type LossRecord, ownPartitions } from './directory-check'
 import { laneDirectory } from './lane-directories'
 import { findLostId, readIntactMap } from './lost-identity'
-import { ACCEPT_FILE } from './set-aside'
+import { ACCEPT_FILE, SET_ASIDE } from './set-aside'
+
+const OF_STORE: readonly string[] = ['commit-log', 'tables']
 
 export interface SalvageRequest {
   /** Whether to take back the files that `accept-damage` has set aside, too. */
@@ -45,6 +48,10 @@ export interface Salvaged extends SalvageReport {
  * the new manifest is written, and the node's next start rebuilds all that other nodes have. The
  * loss of only copies is accepted last, since a start without a manifest would set all files aside.
  *
+ * Set-aside files never cause a rebuild, since two nodes that rebuild at once serve nothing. A node
+ * without a loss takes back only what no other node has given it: its only copies, or else all
+ * partitions if it has accepted the loss of these files.
+ *
  * @returns a report for each store that was changed.
  * @throws CassioError CASSIO_INVALID if no node has used the directory, CASSIO_LOCKED if it is in
  * use, CASSIO_CORRUPT; the disk's errors.
@@ -52,13 +59,14 @@ export interface Salvaged extends SalvageReport {
 export async function salvageNode(
   dataDirectory: string,
   request: SalvageRequest,
-  { disk, clock }: Pick<Ports, 'disk' | 'clock'>,
+  ports: Pick<Ports, 'disk' | 'clock' | 'timers'>,
 ): Promise<Salvaged[]> {
+  const { disk, clock, timers } = ports
   const list = async (path: string) => (await unlessMissing(disk.list(path))) ?? []
   const lanes = (await list(`${dataDirectory}/lanes`)).map(Number).filter((lane) => lane > 0)
   const directories: string[] = []
   for (const directory of [0, ...lanes].map((lane) => laneDirectory(dataDirectory, lane))) {
-    if ((await list(directory)).includes('commit-log')) directories.push(directory)
+    if ((await list(directory)).some((name) => OF_STORE.includes(name))) directories.push(directory)
   }
   if (directories.length === 0) {
     const advice = "Give the node's --data. Those of cassio cluster are named DIR/PORT."
@@ -69,7 +77,8 @@ export async function salvageNode(
     for (const directory of directories) locks.push(await lock(disk, directory))
     const reports: Salvaged[] = []
     for (const directory of directories) {
-      const report = await salvage(disk, directory, request, Math.floor(clock.wallMs()))
+      const rereading = new RereadingDisk({ disk, timers }, directory)
+      const report = await salvage(rereading, directory, request, Math.floor(clock.wallMs()))
       if (report !== undefined) reports.push({ directory, ...report })
     }
     return reports
@@ -103,33 +112,46 @@ async function salvage(
   const isManifestLost =
     !(await disk.list(directory)).includes('MANIFEST') ||
     (await damageOfRecord(marked, `${directory}/MANIFEST`)) !== undefined
-  const names = [
-    ...(await disk.list(`${directory}/commit-log`)),
-    ...((await unlessMissing(disk.list(`${directory}/tables`))) ?? []),
-  ]
-  const hasSetAside = withSetAside && names.some((name) => name.includes('.damaged-'))
-  if (!isManifestLost && !hasSetAside) return undefined
+  const asideMs = withSetAside ? await timesOfSetAside(disk, directory) : []
+  if (!isManifestLost && asideMs.length === 0) return undefined
   const map = await readIntactMap(disk, directory)
   if (map === undefined) {
     const advice = 'Start the node once, so that it gets the map again. Then repeat this command.'
     throw new CassioError('CASSIO_CORRUPT', `${directory}/cluster-map is damaged too`, { advice })
   }
   const view = new ClusterView(map, nodeId, new Map())
+  const record = await readLosses(marked, disk, `${directory}/losses`)
+  const own = ownPartitions(view)
+  const onlyCopies = own.filter((partition) => isOnlyCopy(view, view.rowOf(partition)))
+  const isLost = isManifestLost || record === undefined || record.losses.includes('replicas')
+  const wasAccepted = asideMs.some((ms) => ms <= (record?.acceptedMs ?? -1))
+  const wanted = isLost || (wasAccepted && onlyCopies.length === 0) ? own : onlyCopies
+  if (!isLost && wanted.length === 0) return undefined
   await removeIfThere(disk, `${directory}/${ACCEPT_FILE}`)
-  await recordLoss(marked, disk, `${directory}/losses`)
+  // The acceptance also makes the node forget what it has derived from its cells.
+  if (!isLost) await accept(disk, directory)
+  else if (record !== undefined) await recordLoss(disk, `${directory}/losses`, record)
   const report = await loadSalvage().salvageStore(disk, {
-    ...layoutOf(map, new Set(ownPartitions(view))),
+    ...layoutOf(map, new Set(wanted)),
     directory,
     isManifestLost,
     withSetAside,
     wallMs,
     onProgress: (done, files) => onProgress?.(directory, done, files),
   })
-  if (hasOnlyCopy(view)) {
-    await (await disk.open(`${directory}/${ACCEPT_FILE}`, 'create')).close()
-    await syncDirectory(disk, directory)
-  }
+  if (isLost && onlyCopies.length > 0) await accept(disk, directory)
   return report
+}
+
+async function accept(disk: Disk, directory: string): Promise<void> {
+  await (await disk.open(`${directory}/${ACCEPT_FILE}`, 'create')).close()
+  await syncDirectory(disk, directory)
+}
+
+async function timesOfSetAside(disk: Disk, directory: string): Promise<number[]> {
+  const lists = OF_STORE.map((folder) => unlessMissing(disk.list(`${directory}/${folder}`)))
+  const names = (await Promise.all(lists)).flatMap((list) => list ?? [])
+  return names.flatMap((name) => SET_ASIDE.exec(name)?.[1] ?? []).map(Number)
 }
 
 function layoutOf(map: ClusterMap, own: ReadonlySet<number>) {
@@ -149,11 +171,15 @@ function layoutOf(map: ClusterMap, own: ReadonlySet<number>) {
   }
 }
 
-async function recordLoss(marked: Disk, disk: Disk, path: string): Promise<void> {
-  // A damaged record stands for every loss.
-  if ((await damageOfRecord(marked, path)) !== undefined) return
+/** @returns undefined if the record is damaged, which stands for every loss. */
+async function readLosses(marked: Disk, disk: Disk, path: string): Promise<LossRecord | undefined> {
+  if ((await damageOfRecord(marked, path)) !== undefined) return undefined
   const bytes = await readRecord(disk, path)
-  const { replicas: _, kept: __, ...known } = (bytes ? unpack(bytes) : { losses: [] }) as LossRecord
+  return bytes ? (unpack(bytes) as LossRecord) : { losses: [] }
+}
+
+async function recordLoss(disk: Disk, path: string, record: LossRecord): Promise<void> {
+  const { replicas: _, kept: __, ...known } = record
   const losses = [...new Set([...known.losses, 'replicas'])]
   await writeRecord(disk, path, pack({ ...known, losses, cause: 'its store was salvaged' }))
 }

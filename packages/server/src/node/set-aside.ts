@@ -6,7 +6,7 @@ export const ACCEPT_FILE = 'accept-damage'
 /** Once the data is whole again, the newest files that fit into these limits are kept. */
 const BYTES_MAX = 1024 ** 3
 const FILES_MAX = 256
-const SET_ASIDE = /\.damaged-(\d+)$/
+export const SET_ASIDE = /\.damaged-(\d+)$/
 const FOLDERS = ['', '/commit-log', '/tables'] as const
 
 /**

@@ -1,4 +1,4 @@
-import { type Disk, systemCode, unlessMissing } from '@cassiopeia/env'
+import { type Disk, unlessMissing } from '@cassiopeia/env'
 import { cellKey, FeatureLevel, isTombstone, keyHash, reconcile } from '@cassiopeia/protocol'
 import { decodeSegmentHeader, SEGMENT_HEADER_BYTES } from '../commit-log/format'
 import { groupDisjoint } from '../compaction/tiers'
@@ -66,7 +66,6 @@ export const TABLES = {
   compression: 'none',
   tableBytes: 64 * 1024 * 1024,
 } as const
-const SECTOR_BYTES = 4096
 
 /**
  * Makes a new manifest from a store's other files. Stamps order the versions of a key, so the order
@@ -80,7 +79,7 @@ const SECTOR_BYTES = 4096
  * Nothing shows that a table is missing, or that compaction had already replaced one. In the second
  * case a deleted value returns if its tombstone was purged.
  *
- * The caller must hold the directory's lock. Errors are the disk's own.
+ * The caller must hold the directory's lock. Errors are the disk's own, so pass a `RereadingDisk`.
  * @see RocksDB's `RepairDB`.
  */
 export async function salvageStore(disk: Disk, options: SalvageOptions): Promise<SalvageReport> {
@@ -320,20 +319,12 @@ class Salvage {
     }
   }
 
-  /** Reads a part of a file, or all of it. Unreadable sectors and missing bytes become zeros. */
+  /** Reads a part of a file, or all of it. Missing bytes become zeros. */
   private async read(path: string, at = 0, length?: number): Promise<Buffer> {
     const file = await this.disk.open(path, 'read')
     try {
       const bytes = Buffer.alloc(length ?? (await file.size()))
-      const isRead = (from: number, to: number) =>
-        file.read(bytes.subarray(from, to), at + from).then(
-          () => true,
-          (error) => (systemCode(error) === 'EIO' ? false : Promise.reject(error)),
-        )
-      if (await isRead(0, bytes.length)) return bytes
-      for (let from = 0; from < bytes.length; from += SECTOR_BYTES) {
-        await isRead(from, from + SECTOR_BYTES)
-      }
+      await file.read(bytes, at)
       return bytes
     } finally {
       await file.close()
