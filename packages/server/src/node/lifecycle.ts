@@ -22,7 +22,6 @@ import type { ClusterView } from '../cluster/topology/cluster-view'
 import type { Joining } from '../cluster/topology/joining'
 import { readKnownCluster, rememberCluster } from '../cluster/topology/known-cluster'
 import type { Membership } from '../cluster/topology/membership'
-import type { NodeIdentity } from '../cluster/topology/node-identity'
 import type { CqlLoader } from '../protocols/cql/cql-loader'
 import type { HttpGateway } from '../protocols/http/http-gateway'
 import type { ClientSession } from '../protocols/native/client-session'
@@ -104,7 +103,6 @@ export class Lifecycle {
     this.regularWork = startRegularWork(regular, {
       ...this.services,
       time,
-      identity,
       counters,
       tls,
       selfRepair,
@@ -327,7 +325,6 @@ function stayingAddresses(view: ClusterView): string[] {
 
 interface RegularWorkParts {
   readonly time: LoopTime
-  readonly identity: NodeIdentity
   readonly counters: Counters
   readonly members: MembersService
   readonly membership: Membership

@@ -62,7 +62,7 @@ export function findOwnProblems(state: OwnState): readonly Finding[] {
     findings.push({
       kind: 'data-damaged',
       node,
-      message: `${what} damaged; other replicas answer for ${damaged === 1 ? 'it' : 'them'}`,
+      message: `${what} damaged, so some keys can be read only from other replicas, if any`,
       advice: 'Check the disk, with smartctl -a and dmesg. If this comes back, replace the node.',
     })
   }

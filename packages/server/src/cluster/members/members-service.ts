@@ -387,7 +387,7 @@ export class MembersService {
       .join(', ')
     const message =
       away.length * 2 < voters.length
-        ? 'the voters are electing a leader: try again in a few seconds'
+        ? 'the voters have no leader: electing a leader takes a few seconds. If this lasts, type: cassio status'
         : `${away.length} of ${voters.length} voters do not answer (${names}): data is still served, but members and users cannot change`
     const applied = isUnclear ? 'unknown' : 'none'
     const mayBeLost = map.scheme !== undefined && away.length * 2 >= voters.length

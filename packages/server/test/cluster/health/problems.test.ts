@@ -27,8 +27,14 @@ describe('problems', () => {
   })
 
   test.each([
-    [1, '1 block of its files is damaged; other replicas answer for it'],
-    [2, '2 blocks of its files are damaged; other replicas answer for them'],
+    [
+      1,
+      '1 block of its files is damaged, so some keys can be read only from other replicas, if any',
+    ],
+    [
+      2,
+      '2 blocks of its files are damaged, so some keys can be read only from other replicas, if any',
+    ],
   ])('problems: of a node: damaged blocks: the message counts %i', (count, message) => {
     const store = { ...HEALTHY, damages: Array.from({ length: count }, () => ({})) } as never
     const found = findOwnProblems({ address: 'a:1', store, clock: undefined })
