@@ -370,7 +370,13 @@ export class ChangeJournal {
     this.isWatched = this.recorders.size > 0
     const expired = this.recorders.get(EXPIRED)
     if (expired === undefined) this.expiries?.end()
-    else this.expiries?.begin((key) => this.add([expired], { cell: bareCellOf(key), marks: 0 }))
+    else {
+      this.expiries?.begin((key, version) => {
+        const cell = bareCellOf(key)
+        cell.write(version, CELL_STAMP_AT, 'hex')
+        this.add([expired], { cell, marks: 0 })
+      })
+    }
     if (!this.isWatched) {
       this.order = []
       this.orderHead = 0

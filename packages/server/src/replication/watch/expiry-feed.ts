@@ -1,6 +1,6 @@
-import { Sleeper } from '@cassiopeia/env'
+import { forEachLimited, Sleeper } from '@cassiopeia/env'
 import type { ChangesCursor } from '@cassiopeia/protocol'
-import { cellKey, unpackCells } from '@cassiopeia/protocol'
+import { cellKey, isTombstone, NO_STAMP, unpackCells, versionOf } from '@cassiopeia/protocol'
 import type { FeedPorts } from './feed'
 
 /** A polled member waits this long for a key to expire, before it answers that none has. */
@@ -8,11 +8,22 @@ const WAIT_MS = 5_000
 const RETRY_MS = 2_000
 /** The feed checks for new members at this interval. */
 const MEMBERS_CHECK_MS = 2_000
+/** At most this many reported keys of one member are read at the same time. */
+const READS_MAX = 64
+
+export interface ExpiryFeedPorts extends Pick<FeedPorts, 'timers' | 'view' | 'ask'> {
+  /** Reads a key at a quorum, as `FeedReads.read`. Undefined if the key is of no interest. */
+  read(key: Buffer): Promise<Buffer> | undefined
+}
 
 /**
  * Reports the keys that expire in the whole cluster, by polling every member for the expiries that
  * its `ExpiryWatch` has noticed. Unlike a change, an expiry is reported by one node only, so it is
  * lost if that node stops at that moment.
+ *
+ * A member knows only its own replica, which may lack the write that has renewed or deleted the
+ * key. So a report counts only if a quorum has no later version. If the read fails, the report is
+ * dropped: a listener may end a live session on a false report.
  */
 export class ExpiryFeed {
   /** Resolves when every member that answers has begun to report. */
@@ -22,7 +33,7 @@ export class ExpiryFeed {
   private isClosed = false
 
   constructor(
-    private readonly ports: Pick<FeedPorts, 'timers' | 'view' | 'ask'>,
+    private readonly ports: ExpiryFeedPorts,
     private readonly report: (key: Buffer) => void,
     private readonly onClosed: () => void = () => {},
   ) {
@@ -81,10 +92,22 @@ export class ExpiryFeed {
     const waitMs = from === undefined ? 0 : WAIT_MS
     try {
       const { next, cells } = await this.ports.ask(seat, { filter, ...(from && { from }), waitMs })
-      if (!this.isClosed) for (const cell of unpackCells(cells)) this.report(cellKey(cell, 0))
+      await this.reportConfirmed([...unpackCells(cells)])
       return next
     } catch {
       return undefined
+    }
+  }
+
+  private async reportConfirmed(reports: readonly Buffer[]): Promise<void> {
+    const confirmed: boolean[] = []
+    const confirm = async (report: Buffer, index: number) => {
+      const current = await this.ports.read(cellKey(report, 0))?.catch(() => undefined)
+      confirmed[index] = current !== undefined && confirms(current, report)
+    }
+    await forEachLimited(reports.values(), READS_MAX, confirm, () => this.isClosed)
+    for (const [i, report] of reports.entries()) {
+      if (confirmed[i] === true && !this.isClosed) this.report(cellKey(report, 0))
     }
   }
 
@@ -94,4 +117,12 @@ export class ExpiryFeed {
     await rest.sleep(ms)
     this.rests.delete(rest)
   }
+}
+
+/** Whether a key's current cell agrees that the reported version was its last. */
+function confirms(current: Buffer, report: Buffer): boolean {
+  const version = versionOf(report, 0)
+  // Nodes of earlier releases report no version.
+  if (version === NO_STAMP) return isTombstone(current, 0)
+  return versionOf(current, 0) <= version
 }

@@ -1,6 +1,14 @@
 import { type Clock, sleep, type Timer, type Timers } from '@cassiopeia/env'
 import { partitionOfKeyAt } from '@cassiopeia/placement'
-import { cellExpiryMs, cellKey, isTombstone, keyHash, kindOfCell } from '@cassiopeia/protocol'
+import {
+  cellExpiryMs,
+  cellKey,
+  isTombstone,
+  keyHash,
+  kindOfCell,
+  type StampText,
+  versionOf,
+} from '@cassiopeia/protocol'
 import { type CellStore, type ReadSink, Visit } from '@cassiopeia/storage'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { usedBlocks } from '../../cluster/topology/keyspace-blocks'
@@ -38,6 +46,7 @@ const HOLD_MS_MAX = 10 * 60_000
  * Notices when keys that this node holds expire, as long as some node watches for expiries. The
  * first live replica of a key reports its expiry. So each expiry is normally reported once. While
  * nodes disagree on which replicas are live, it may be reported twice or not at all.
+ * This node may have missed a later write, so `ExpiryFeed` checks each report with a quorum.
  *
  * 1. A search through the store, in small steps, adds the keys that have an expiry to `upcoming`.
  * 2. Every later write is passed to `note`, which adds the key if the write has an expiry.
@@ -48,7 +57,7 @@ const HOLD_MS_MAX = 10 * 60_000
  */
 export class ExpiryWatch {
   private readonly upcoming: UpcomingExpiries
-  private report: ((key: Buffer) => void) | undefined
+  private report: ((key: Buffer, version: StampText) => void) | undefined
   private timer: Timer | undefined
   private timerMs = Number.POSITIVE_INFINITY
   /** Identifies the running search through the store, if any. */
@@ -86,8 +95,8 @@ export class ExpiryWatch {
     return Math.max(passedMs - HOLD_MS_MAX, Math.min(passedMs, pendingMs - 1))
   }
 
-  /** @param report Called with each key that has expired. */
-  begin(report: (key: Buffer) => void): void {
+  /** @param report Called with each key that has expired, and the `versionOf` its value. */
+  begin(report: (key: Buffer, version: StampText) => void): void {
     if (this.isActive) return
     this.report = report
     this.upcoming.clear()
@@ -211,9 +220,10 @@ export class ExpiryWatch {
       const due = this.upcoming.takeDue(clock.wallMs(), DUE_MAX)
       if (due.length === 0) break
       this.lookupSinceMs = due[0]!.expiryMs
-      const expired = await Promise.all(due.map((each) => this.hasExpired(each)))
+      const expired = await Promise.all(due.map((each) => this.expiredVersion(each)))
       due.forEach(({ key }, i) => {
-        if (expired[i]) this.report?.(key)
+        const version = expired[i]
+        if (version !== undefined) this.report?.(key, version)
       })
     }
     this.isReporting = false
@@ -226,22 +236,22 @@ export class ExpiryWatch {
     void this.seek(horizonMs)
   }
 
-  /** Whether a key has expired as expected, and this node must report it. */
-  private hasExpired({ key, expiryMs }: UpcomingExpiry): Promise<boolean> {
+  /** Returns the key's version if it has expired as expected, and this node must report it. */
+  private expiredVersion({ key, expiryMs }: UpcomingExpiry): Promise<StampText | undefined> {
     const view = this.ports.view()
     const hash = keyHash(key, 0, key.length)
     const partition =
       view === undefined ? 0 : partitionOfKeyAt(key, 0, key.length, hash, view.table.partitionBits)
     if (view === undefined || leadingMember(view, partition) !== view.ownIndex) {
-      return Promise.resolve(false)
+      return Promise.resolve(undefined)
     }
     return new Promise((resolve) => {
       const sink: ReadSink = {
         onRead: (_token, cell, at) => {
           const isSame = cell !== undefined && cellExpiryMs(cell, at) === expiryMs
-          resolve(isSame && !isTombstone(cell, at))
+          resolve(isSame && !isTombstone(cell, at) ? versionOf(cell, at) : undefined)
         },
-        onReadFailed: () => resolve(false),
+        onReadFailed: () => resolve(undefined),
       }
       this.ports.store.read(key, 0, key.length, partition, hash, sink, 0)
     })

@@ -226,10 +226,22 @@ export class Watches {
     }
   }
 
-  /** @param report Called with each key of the cluster that expires from now on. */
-  followExpiries(report: (key: Buffer) => void): ExpiryFeed {
+  /**
+   * @param report Called with each key of the cluster that expires from now on.
+   * @param levelOf The consistency level at which a key's expiry is confirmed. Undefined skips it.
+   */
+  followExpiries(
+    report: (key: Buffer) => void,
+    levelOf: (key: Buffer) => WatchLevel | undefined,
+  ): ExpiryFeed {
     this.checkOpen()
-    const feed = new ExpiryFeed(this.feedPorts, report, () => this.expiryFeeds.delete(feed))
+    const read = (key: Buffer) => {
+      const level = levelOf(key)
+      return level === undefined ? undefined : this.ports.readsAt(level).read(key)
+    }
+    const feed = new ExpiryFeed({ ...this.feedPorts, read }, report, () =>
+      this.expiryFeeds.delete(feed),
+    )
     this.expiryFeeds.add(feed)
     return feed
   }

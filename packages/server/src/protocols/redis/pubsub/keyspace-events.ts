@@ -13,7 +13,7 @@ import {
   withoutKeyspace,
 } from '@cassiopeia/protocol'
 import type { ExpiryFeed } from '../../../replication/watch/expiry-feed'
-import { watchLevelFor } from '../../../replication/watch/watched-replicas'
+import { type WatchLevel, watchLevelFor } from '../../../replication/watch/watched-replicas'
 import type { WatchEvent } from '../../../replication/watch/watcher'
 import type { Watches } from '../../../replication/watch/watches'
 import type { ClientKeyspace } from '../../../services/keys/client-keyspace'
@@ -95,9 +95,10 @@ export class KeyspaceEvents {
   async begin(names: readonly Buffer[]): Promise<void> {
     const named = new Set(names.map((name) => eventChannelOf(name)?.number ?? ANY_KEYSPACE))
     for (const number of named) this.numbers.add(number)
-    this.expiries ??= this.node.watches.followExpiries((key) => {
-      if (this.followers.has(keyspaceIdOfKey(key))) this.publishEvent('expired', 'x', key)
-    })
+    this.expiries ??= this.node.watches.followExpiries(
+      (key) => this.publishEvent('expired', 'x', key),
+      (key) => this.expiryLevelOf(key),
+    )
     this.adjustFollowers()
     const begun = [...this.followers]
       .filter(([id]) => named.has(keyspaceNumber(id)) || named.has(ANY_KEYSPACE))
@@ -139,6 +140,14 @@ export class KeyspaceEvents {
       followers.set(id, follower)
       return follower
     })
+  }
+
+  /** The consistency level that confirms a key's expiry. Undefined if no client would get it. */
+  private expiryLevelOf(key: Buffer): WatchLevel | undefined {
+    const id = keyspaceIdOfKey(key)
+    if (!this.followers.has(id) || !includesEvent(this.wanted(), 'x')) return undefined
+    const keyspace = this.node.keyspace.at(keyspaceNumber(id))
+    return keyspace && watchLevelFor(keyspace.level)
   }
 
   private announce(event: WatchEvent): void {
