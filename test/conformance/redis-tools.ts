@@ -60,7 +60,9 @@ export class RawRedis {
   private readonly parser = new ReplyParser()
   private reading: Promise<unknown> = Promise.resolve()
 
-  private constructor(private readonly socket: Socket) {}
+  private constructor(private readonly socket: Socket) {
+    socket.on('data', (chunk: Buffer) => this.parser.feed(chunk))
+  }
 
   static async open(address: string): Promise<RawRedis> {
     const socket = connect(parseAddress(address))
@@ -74,7 +76,12 @@ export class RawRedis {
 
   reply(...args: readonly (string | number | Buffer)[]): Promise<Reply> {
     this.socket.write(encodeRequest(args))
-    // Two readers at a time would each feed the parser the same chunk.
+    return this.next()
+  }
+
+  /** The next answer or message. */
+  next(): Promise<Reply> {
+    // Readers take turns, so that each gets the answer to its own request.
     const reply = this.reading.then(() => this.read())
     this.reading = reply.catch(() => {})
     return reply
@@ -84,8 +91,7 @@ export class RawRedis {
     for (;;) {
       const found = this.parser.next()
       if (found !== undefined) return found
-      const [chunk] = (await once(this.socket, 'data')) as [Buffer]
-      this.parser.feed(chunk)
+      await once(this.socket, 'data')
     }
   }
 

@@ -38,7 +38,12 @@ import { SERIAL, Verb } from '../../base/telemetry/request-times'
 import type { Span } from '../../base/telemetry/tracing'
 import type { TransportPorts } from '../../base/transport/transport-ports'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
-import { isWeak, quorumAbove } from '../../cluster/topology/row-levels'
+import {
+  includesMajority,
+  isMajority,
+  isWeak,
+  quorumAbove,
+} from '../../cluster/topology/row-levels'
 import type { Coordinator } from '../../replication/coordinator/coordinator'
 import type { Requester } from '../../replication/coordinator/operation'
 import type { ElementSession } from '../../replication/headers/element-session'
@@ -558,6 +563,29 @@ export class KeyService {
   /** Whether atomic operations are available. Nodes of an earlier release lack them. */
   get isAtomic(): boolean {
     return this.owner.coordinator.shared.serial?.hasEarlierMember !== true
+  }
+
+  /**
+   * Compares the replicas that a consistency level needs with those that an atomic operation on the
+   * key needs. 'less' also if there are no atomic operations. @throws CassioError.
+   */
+  strengthOf(key: Buffer, level: ConsistencyCode): 'less' | 'majority' | 'more' {
+    const { partition } = this.locate(key)
+    if (!this.isAtomic) return 'less'
+    if (level === QUORUM) return 'majority'
+    const row = this.owner.coordinator.shared.view!.rowOf(partition)
+    if (isMajority(row, level)) return 'majority'
+    return includesMajority(row, level) && !isLocalLevel(level) ? 'more' : 'less'
+  }
+
+  /**
+   * Waits until the replicas that `level` needs have the key's atomic changes so far.
+   * @throws CassioError CASSIO_TIMEOUT.
+   */
+  async reach(key: Buffer, level: ConsistencyCode): Promise<void> {
+    if (await this.owner.coordinator.shared.serial!.reach(key, level, this.deadlineMs())) return
+    const message = 'a majority has the change, but not all replicas of the consistency level'
+    throw new CassioError('CASSIO_TIMEOUT', message, { applied: 'unknown' })
   }
 
   /** Whether streams may have consumer groups. Members of an earlier release would refuse them. */

@@ -128,7 +128,9 @@ export const STRING_COMMANDS: readonly CommandSpec[] = [
         const reply = textOf(found)
         if (found === undefined) return { reply }
         const expiryMs = givenExpiryMs(given, 'getex', wallMs)
-        if (expiryMs !== undefined) return { next: { ...found, expiryMs }, reply }
+        if (expiryMs !== undefined) {
+          return { next: expiryMs <= wallMs ? null : { ...found, expiryMs }, reply }
+        }
         const isDropped = given.dropsExpiry && found.expiryMs !== 0
         return isDropped ? { next: { ...found, expiryMs: 0 }, reply } : { reply }
       }
