@@ -5,6 +5,7 @@ import {
   ChangeChains,
 } from '../../../packages/server/src/protocols/redis/change-chains'
 import { KnownReplies } from '../../../packages/server/src/protocols/redis/known-replies'
+import { ReplyOrder } from '../../../packages/server/src/protocols/redis/protocol/reply-order'
 import {
   type ForwardedCall,
   Forwarder,
@@ -41,6 +42,31 @@ export const CONTENTION_BUGS: readonly PlantedBug[] = [
           function (this: ChangeChains, chain: Chain | undefined, ...rest: unknown[]) {
             add.call(this, chain, ...rest)
             chain?.links.unshift(chain.links.pop()!)
+          },
+      ),
+  },
+  {
+    name: 'DEL reads a key and then writes a tombstone',
+    workload: 'counters',
+    needs: [],
+    seedsMax: 12,
+    rules: ['counted-once'],
+    plant: () => replace(KeyService, 'strengthOf', () => () => 'less'),
+  },
+  {
+    name: 'a pipeline is ordered only by key',
+    workload: 'counters',
+    needs: [],
+    seedsMax: 12,
+    rules: ['one-holder'],
+    plant: () =>
+      replace(
+        ReplyOrder,
+        'admits',
+        (admits) =>
+          function (this: { barrier: number }, hash: number, ahead: number) {
+            this.barrier = -1
+            return admits.call(this, hash, ahead)
           },
       ),
   },

@@ -364,6 +364,11 @@ export interface NodeOptions {
    */
   readonly respAtomicOnly?: boolean | undefined
   /**
+   * All commands of a Redis pipeline take effect in their order, as in Redis. Pipelines become much
+   * slower. Default false.
+   */
+  readonly respFullOrder?: boolean | undefined
+  /**
    * The consistency level of Redis and HTTP requests, unless the client or the keyspace names one.
    * Default 'QUORUM'.
    */
@@ -791,6 +796,11 @@ export const NODE_OPTION_TABLE: OptionTable<CurrentOptions> = Object.freeze({
     type: 'flag',
     default: false,
     doc: 'EXEC refuses transactions with commands that cannot be part of one, such as SCAN.',
+  },
+  respFullOrder: {
+    type: 'flag',
+    default: false,
+    doc: 'All commands of a Redis pipeline take effect in their order. Pipelines become much slower.',
   },
   defaultLevel: {
     type: 'choice',

@@ -67,7 +67,7 @@ export interface ReplyWriterOwner {
  * An answer that is ready early is parked until the answers before it are written.
  */
 export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
-  readonly order = new ReplyOrder()
+  readonly order: ReplyOrder
   readonly answers: AnswerBudget
   private readonly out: ReplyBuffer
   /** Whether the connection was ever sent a published message. */
@@ -84,7 +84,8 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
     readonly connection: Connection,
     private readonly gateway: RespGateway,
   ) {
-    const { outputPauseBytes } = gateway.node.settings
+    const { outputPauseBytes, respFullOrder } = gateway.node.settings
+    this.order = new ReplyOrder(respFullOrder)
     this.out = new ReplyBuffer(gateway.replyPages)
     this.answers = new AnswerBudget(gateway.outputBudget, outputPauseBytes, this, this.order)
   }

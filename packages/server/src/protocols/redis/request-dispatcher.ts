@@ -8,9 +8,12 @@ import { guardCommand } from './check-command'
 import type { FindCommand } from './command'
 import { Command, NO_KEY } from './command'
 import { BeginResult, KeyRequests } from './key-requests'
+import { OrderedRuns } from './ordered-runs'
+import { orderingOf } from './protocol/pipeline-order'
 import { type PlainName, plainNameOf, plainTtlMs, type Request } from './protocol/plain-request'
 import { type Reply, Status } from './protocol/reply'
 import { replyErrorOf } from './protocol/reply-errors'
+import { IN_ORDER, Ordering } from './protocol/reply-order'
 import type { RequestReader } from './protocol/request-reader'
 import type { ReplyWriter } from './reply-writer'
 import type { RespGateway } from './resp-gateway'
@@ -57,8 +60,8 @@ interface DispatchedSession extends RespSession {
 /**
  * Starts the request that a connection's reader holds, and passes its result to the writer. Plain
  * GETs, SETs and MSETs take the fast path, `KeyRequests`. Any other command is implemented in
- * `commands/`. Such a command runs now, is batched with other changes of its key (`ChangeChains`),
- * or is queued until EXEC.
+ * `commands/`. Such a command runs now, is batched with other changes of its key (`ChangeChains`)
+ * or of other keys (`OrderedRuns`), or is queued until EXEC.
  */
 export class RequestDispatcher implements Requester, BudgetWaiter {
   readonly keys: KeyRequests
@@ -67,6 +70,7 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
   private readonly auth: SessionLogin
   private readonly writer: ReplyWriter
   private readonly admission: SessionAdmission
+  private readonly runs: OrderedRuns
   /** Whether the request that waits for admission was already counted for the rate limit. */
   private isCounted = false
 
@@ -82,6 +86,7 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     this.writer = session.writer
     this.keys = new KeyRequests(this, this.writer.order, this.gateway)
     this.chains = new ChangeChains(session)
+    this.runs = new OrderedRuns(session)
     this.admission = new SessionAdmission(this.gateway, serve)
   }
 
@@ -176,14 +181,19 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     const { order } = writer
     const found = this.findCommand(reader, session)
     const isQueued = found instanceof Command && this.shouldQueue(found)
-    const hash =
+    const keyHash =
       found instanceof Error || isQueued ? NO_KEY : found.hashOf(reader, session.keyspace)
     const mustWaitForMemory = this.gateway.keyService.values.isShort && order.head < order.tail
     if (mustWaitForMemory || writer.pendingBytes > TURN_ANSWER_BYTES) return false
     const spec = found instanceof Command && !isQueued ? found.spec : undefined
-    const isChained = spec?.update !== undefined && this.gateway.usesChains
+    const ordering = spec === undefined ? Ordering.byKey : orderingOf(spec.name, reader)
+    const isInRun = spec !== undefined && this.runs.continues(spec, keyHash, ordering, reader)
+    const hash = isInRun ? IN_ORDER : keyHash
+    const isChained = spec?.update !== undefined && this.gateway.usesChains && !isInRun
     const chain = isChained ? this.chains.find(spec, hash, reader) : undefined
-    if (chain === undefined ? !order.admits(hash) : order.isFull) return false
+    const isAdmitted =
+      chain === undefined ? order.admits(hash, 0, ordering) : order.admitsToChain(hash, ordering)
+    if (!isAdmitted) return false
     if (spec !== undefined && this.admission.waitsForTtlLease(spec, session)) return false
     const { login } = this.auth
     const mayCount = found instanceof Command && !this.isCounted
@@ -195,7 +205,8 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     if (this.isCounted) return false
     const refusal = this.admission.takeRefusal(spec) ?? rateLimitError
     if (refusal !== undefined || found instanceof Error) session.transaction?.abort()
-    const number = order.begin(hash, reader.bytes)
+    const number = order.begin(hash, reader.bytes, ordering)
+    this.runs.onBegun(number, hash, ordering)
     if (found instanceof Error) {
       const { refusal: limit } = this.auth
       writer.answer(number, limit === undefined ? found : replyErrorOf(limit))
@@ -214,7 +225,11 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
         this.chains.add(chain, hash, number, found.spec, args)
         return true
       }
-      const reply = isQueued ? this.enqueue(found, args) : found.run(session, args)
+      const reply = isQueued
+        ? this.enqueue(found, args)
+        : isInRun
+          ? this.runs.run(spec, args)
+          : found.run(session, args)
       if (reply instanceof Promise) {
         if (this.auth.checkBlocked !== undefined) this.auth.endCheckWith(reply)
         reply.then(

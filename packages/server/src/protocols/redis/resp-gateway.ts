@@ -24,9 +24,9 @@ import type { NodeContext } from '../../services/keys/node-context'
 import { RequestBudget } from '../../services/keys/request-budget'
 import { RereadKeys } from './blank-keys'
 import type { ClientState } from './client-state'
-import { GATHERED_MAX, GatheredReads } from './gathered-reads'
 import { KeyWaiters } from './key-waiters'
 import { KNOWN_BYTES_MAX, KnownReplies } from './known-replies'
+import { GATHERED_MAX, GatheredReads } from './protocol/gathered-reads'
 import { ReplyPages } from './protocol/reply-buffer'
 import { ErrorCounts } from './protocol/reply-errors'
 import type { RequestLimits } from './protocol/request-reader'
@@ -165,7 +165,8 @@ export class RespGateway {
   ) {
     const tuning = tuningOf(ports)
     const gatheredMax = tuning.threshold('redis.gathered-keys', GATHERED_MAX, 2)
-    this.gathered = new GatheredReads(usesShortcut(ports, 'redis.gathered-reads') ? gatheredMax : 1)
+    const gathers = usesShortcut(ports, 'redis.gathered-reads') && !node.settings.respFullOrder
+    this.gathered = new GatheredReads(gathers ? gatheredMax : 1)
     this.usesPlainRequests = usesShortcut(ports, 'redis.plain-requests')
     this.chainBytesMax = usesShortcut(ports, 'redis.change-chains')
       ? tuning.threshold('redis.chain-bytes', CHAIN_BYTES_MAX, 64)

@@ -1,4 +1,5 @@
 import { byTier } from '../../../../../test/tiers'
+import type { NodeOptions } from '../../../src'
 import { withCluster } from '../../node/support'
 import { ON_KEYS, withKeys } from './permissions/examples'
 import { Caller } from './permissions/support'
@@ -79,4 +80,88 @@ test.each([1, 3])('resp: PUBLISH in a pipeline: follows the writes before it, %d
       expect(await cluster.run(reader!.ask('GET', key))).toBe('1')
     }
   }),
+)
+
+const TIMEOUT_MS = 200
+
+/** Returns the pipelines in which none waits. Each write times out, so waiting shows as time. */
+async function overlapping(pipelines: readonly string[], node: Partial<NodeOptions> = {}) {
+  const found: string[] = []
+  const options = { seed: 1, node: { partitionBits: 10, respTimeoutMs: TIMEOUT_MS, ...node } }
+  await withCluster(options, async (cluster) => {
+    const caller = new Caller(await RespClient.dial(cluster), cluster)
+    for (const [i, pipeline] of pipelines.entries()) {
+      const requests = pipeline.replaceAll('$', `${i}:`).split('; ')
+      for (const other of [1, 2]) cluster.pause(other)
+      const beganMs = cluster.simulation.nowMs
+      await caller.pipeline(requests)
+      if (cluster.simulation.nowMs - beganMs < 1.5 * TIMEOUT_MS) found.push(pipeline)
+      for (const other of [1, 2]) cluster.resume(other)
+      await cluster.advance(1_000)
+    }
+  })
+  return found
+}
+
+const INDEPENDENT = [
+  'SET $a 1; SET $b 1',
+  'GET $a; GET $b',
+  'INCR $a; SET $b nx EX 9; GET $c; INCR $a',
+]
+const ORDERED = [
+  ...['SET $a 1 PX 900 nx', 'SETNX $a 1', 'HSETNX $a f 1', 'ZADD $a CH NX 1 v', 'LPOP $a'].flatMap(
+    (conditional) => [`${conditional}; GET $b`, `${conditional}; INCR $b`],
+  ),
+  ...['DEL $b', 'HDEL $b f', 'RPUSH $b v', 'XADD $b * f v'].flatMap((last) => [
+    `SET $a 1; ${last}`,
+    `HSET $a f 1; ${last}`,
+  ]),
+  // The last command must not join the chain of the first.
+  'RPUSH $a v; INCR $b; RPUSH $a v',
+  'INCR $a; SETNX $b 1; INCR $a',
+  'DEL $a; DEL $b',
+]
+
+test('resp: pipelines: only conditional writes, deletes and pushes are ordered across keys', async () => {
+  expect(await overlapping([...INDEPENDENT, ...ORDERED])).toEqual(INDEPENDENT)
+})
+
+test('resp: pipelines with respFullOrder: no commands overlap', async () => {
+  expect(await overlapping(INDEPENDENT, { respFullOrder: true })).toEqual([])
+})
+
+test('resp: a lock is taken and freed in pipelines: it excludes', () =>
+  withCluster({ seed: 1, node: { partitionBits: 10 } }, async (cluster) => {
+    const clients = await Promise.all([0, 1, 2].map((node) => RespClient.dial(cluster, node)))
+    const work = async (client: RespClient) => {
+      const send = (first: string, second: string) => {
+        client.write(`${first}\r\n${second}\r\n`)
+        return Promise.all([client.next(), client.next()])
+      }
+      for (let done = 0; done < 40; ) {
+        const [taken, total] = await send('SET lock me NX', 'GET total')
+        if (taken !== 'OK') continue
+        await send(`SET total ${Number(total) + 1}`, 'DEL lock')
+        done += 1
+      }
+    }
+    await cluster.run(Promise.all(clients.map(work)))
+    expect(await cluster.run(clients[0]!.ask('GET', 'total'))).toBe('120')
+  }))
+
+test.each(['DEL $', 'LPUSH $ v', 'SET $ v NX GET'])(
+  'resp: %s on 200 keys: they share rounds',
+  (line) =>
+    withCluster({ seed: 1, node: { partitionBits: 10 } }, async (cluster) => {
+      const caller = new Caller(await RespClient.dial(cluster), cluster)
+      const timeOf = async (prefix: string, count: number) => {
+        const keys = Array.from({ length: count }, (_, i) => `${prefix}${i}`)
+        if (line.startsWith('DEL')) await caller.pipeline(keys.map((key) => `SET ${key} v`))
+        const beganMs = cluster.simulation.nowMs
+        const answers = await caller.pipeline(keys.map((key) => line.replace('$', key)))
+        expect(new Set(answers)).toEqual(new Set([line.startsWith('SET') ? null : 1]))
+        return cluster.simulation.nowMs - beganMs
+      }
+      expect(await timeOf('many', 200)).toBeLessThan(40 * (await timeOf('one', 1)))
+    }),
 )

@@ -14,6 +14,17 @@ export const EVERY_KEY = -1
  */
 export const IN_ORDER = -2
 
+/** How a request is ordered among requests for other keys. The values are bit flags. */
+export const Ordering = Object.freeze({
+  byKey: 0,
+  /** The request begins when all earlier ones have ended. */
+  afterEarlier: 1,
+  /** Later requests begin when this one has ended. */
+  beforeLater: 2,
+  full: 3,
+})
+export type Ordering = (typeof Ordering)[keyof typeof Ordering]
+
 /**
  * The unanswered requests of one connection, in order. Their answers may become ready in any order,
  * and are sent in request order. Two requests for the same key are never in progress together,
@@ -34,11 +45,14 @@ export class ReplyOrder {
   private readonly hashes = new Float64Array(IN_FLIGHT_MAX)
   private readonly sizes = new Float64Array(IN_FLIGHT_MAX)
   private readonly answers: (Buffer | undefined)[] = new Array(IN_FLIGHT_MAX).fill(undefined)
+  /**
+   * The number of the newest single-key request with `Ordering.beforeLater`. An earlier one that is
+   * still in progress belongs to the same chain, and so ends first.
+   */
+  private barrier = -1
 
-  /** Whether no further request may begin, whatever its key is. */
-  get isFull(): boolean {
-    return this.tail - this.head >= IN_FLIGHT_MAX
-  }
+  /** @param isFullyOrdered Whether all requests have `Ordering.full`, whatever they ask for. */
+  constructor(private readonly isFullyOrdered = false) {}
 
   /** Returns an index below `IN_FLIGHT_MAX` that belongs to this request until it is removed. */
   slotOf(number: number): number {
@@ -50,10 +64,11 @@ export class ReplyOrder {
    * @param hash The hash of its key, or EVERY_KEY or IN_ORDER.
    * @param ahead How many earlier requests were admitted but have not called `begin` yet.
    */
-  admits(hash: number, ahead = 0): boolean {
+  admits(hash: number, ahead = 0, ordering: Ordering = Ordering.byKey): boolean {
     const { head, tail, hashes, answers } = this
     if (head === tail) return true
     if (tail - head + ahead >= IN_FLIGHT_MAX || hash === EVERY_KEY) return false
+    if (hash !== IN_ORDER && (this.waitsForAll(ordering) || this.hasBarrier)) return false
     for (let i = head; i < tail; i += 1) {
       const other = hashes[this.slotOf(i)]!
       // EVERY_KEY and IN_ORDER are negative, hashes are not.
@@ -61,6 +76,27 @@ export class ReplyOrder {
       if (mustWait && answers[this.slotOf(i)] === undefined) return false
     }
     return true
+  }
+
+  /** Like `admits`, for a request that would join the chain of its key, and so follow it. */
+  admitsToChain(hash: number, ordering: Ordering): boolean {
+    const { head, tail, hashes, answers } = this
+    if (tail - head >= IN_FLIGHT_MAX) return false
+    if (!this.waitsForAll(ordering)) {
+      return !this.hasBarrier || hashes[this.slotOf(this.barrier)] === hash
+    }
+    for (let i = head; i < tail; i += 1) {
+      if (hashes[this.slotOf(i)] !== hash && answers[this.slotOf(i)] === undefined) return false
+    }
+    return true
+  }
+
+  private waitsForAll(ordering: Ordering): boolean {
+    return this.isFullyOrdered || (ordering & Ordering.afterEarlier) !== 0
+  }
+
+  private get hasBarrier(): boolean {
+    return this.barrier >= this.head && this.answers[this.slotOf(this.barrier)] === undefined
   }
 
   /** Returns the number of the newest single-key request still in the queue, or else -1. */
@@ -72,8 +108,9 @@ export class ReplyOrder {
   }
 
   /** Adds a request that `admits` has allowed. Returns its number. */
-  begin(hash: number, bytes: number): number {
+  begin(hash: number, bytes: number, ordering: Ordering = Ordering.byKey): number {
     const number = this.tail
+    if ((ordering & Ordering.beforeLater) !== 0 && hash >= 0) this.barrier = number
     if (this.head === number) this.origin = number
     this.tail = number + 1
     this.hashes[this.slotOf(number)] = hash
