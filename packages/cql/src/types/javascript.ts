@@ -25,7 +25,8 @@ import { joinVector, splitVector } from './vectors'
  * Also accepts a Buffer that is serialized already, any number or its text for a numeric type, any
  * iterable for an array, an object for a Map, an array for a user type, and a Date for a timestamp
  * or for its day in UTC.
- * @param work Given for a user's value. Its Buffers may then only stand for blobs and texts.
+ * @param work Given for a user's value. Its Buffers may then only stand for blobs and texts, or be
+ * empty. Its empty text is only a text, since a program that passes a blank field means no value.
  * @throws TypeError or CqlError if the value does not fit the type.
  */
 export function serialize(type: CqlType, value: unknown, work?: Work): Value {
@@ -59,6 +60,7 @@ export function serialize(type: CqlType, value: unknown, work?: Work): Value {
       if (type.kind === 'blob' && hasClass(value, 'Uint8Array'))
         return Buffer.from(value as Uint8Array)
       const text = textOf(type, value)
+      if (work && text === '' && !isStringOrBlob(type)) throw mismatch(type, 'an empty text')
       return work === undefined ? parseNative(type, text) : parseCounted(type, text, work)
     }
   }

@@ -44,6 +44,8 @@ const VALUES: readonly (readonly [string, unknown, unknown?])[] = [
 const WRONG: Readonly<Record<string, unknown>> = {
   text: {},
   int: 1.5,
+  tinyint: '',
+  uuid: '',
   float: Buffer.from('1234'),
   bigint: 2 ** 60,
   'set<int>': '12',
