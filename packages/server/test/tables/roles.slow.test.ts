@@ -167,3 +167,32 @@ test('roles: a grant for one table: covers its indexes and views, also missing o
       expect(await outcomeOf(text)).toBe('unauthorized')
     }
   }))
+
+test('roles: a setup script alters system keyspaces: it goes on, with a warning', () =>
+  withTables({ nodes: 1, node, schema }, async (world, cluster) => {
+    const alter = (name: string, strategy = 'NetworkTopologyStrategy') =>
+      `ALTER KEYSPACE ${name} WITH replication = {'class': '${strategy}', 'dc1': 3}`
+    for (const name of ['system_auth', 'system_distributed', 'system_traces']) {
+      const { warnings } = await cluster.run(world.session.query(alter(name)))
+      expect(warnings).toEqual([expect.stringContaining('no effect')])
+    }
+    const app = await world.connect(0, APP)
+    const refusals = [
+      await world.failure(alter('system_auth', 'Unknown')),
+      await world.failure(alter('system_schema')),
+      await world.failure('DROP KEYSPACE system_auth'),
+      await failureOf(cluster.run(app.query(alter('system_auth')))),
+    ]
+    expect(refusals.map(codeNameOf)).toEqual(['config', ...Array(3).fill('unauthorized')])
+  }))
+
+test('roles: CREATE KEYSPACE is refused: the advice is the smallest grant that allows it', () =>
+  withTables({ nodes: 1, node, schema }, async (world, cluster) => {
+    const app = await world.connect(0, APP)
+    const text = `CREATE KEYSPACE IF NOT EXISTS ks
+      WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}`
+    const { message } = await failureOf(cluster.run(app.query(text)))
+    expect(message).toMatch(/cassio grant app create '' --keyspace '\*'$/)
+    await world.run('GRANT CREATE ON ALL KEYSPACES TO app')
+    await cluster.run(app.query(text))
+  }))

@@ -164,14 +164,23 @@ export class Login {
     })
   }
 
-  /** As `refuse`, for a CQL table. `table` is empty if the grant must cover the whole keyspace. */
-  refuseTable(need: TableGrant, what: string, keyspace: string, table: string): CassioError {
+  /**
+   * As `refuse`, for a CQL table. `table` is empty if the grant must cover the whole keyspace, and
+   * `keyspace` is undefined if it must cover all keyspaces.
+   */
+  refuseTable(
+    need: TableGrant,
+    what: string,
+    keyspace: string | undefined,
+    table: string,
+  ): CassioError {
     if (this.ended !== undefined) return this.ended
-    const [key, place] = [keyText(Buffer.from(table)), keyText(Buffer.from(keyspace))]
+    const [key, place] = [keyText(Buffer.from(table)), keyText(Buffer.from(keyspace ?? '*'))]
     this.note('refusal', what, { key, keyspace: place, need }, 'CASSIO_FORBIDDEN')
-    const target = `${table === '' ? 'all tables' : `the table ${key}`} in the keyspace ${place}`
+    const tables = table === '' ? 'all tables' : `the table ${key}`
+    const target = keyspace === undefined ? 'all keyspaces' : `${tables} in the keyspace ${place}`
     const message = `${this.who} lacks the permission "${need}" for ${target}, which ${what} needs`
-    const advice = this.adviceFor(`${need} ${key || "''"}`, place)
+    const advice = this.adviceFor(`${need} ${key || "''"}`, keyspace === undefined ? "'*'" : place)
     return new CassioError('CASSIO_FORBIDDEN', message, { advice })
   }
 

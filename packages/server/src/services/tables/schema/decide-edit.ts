@@ -117,7 +117,7 @@ export function decideEdit(map: ClusterMap, edit: SchemaEdit, attempt: EditAttem
         change: { ...edited.steps, ...change },
         answer: { ...(event && { event }), ...('restore' in edit && { lastNumber }), warnings },
       }
-    }
+    } else if (draft.warnings.length > 0) answer = { warnings: draft.warnings }
   } catch (error) {
     if (!(error instanceof CqlError)) throw error
     answer = refusalOf(error)

@@ -24,11 +24,18 @@ import type { MapDraft } from './map-draft'
 
 /** Cassandra's rule, and a letter first: Redis' `SELECT` must not take a name for a number. */
 const NEW_NAME = /^[A-Za-z]\w{0,47}$/
+/** Cassandra replicates these, so its setup scripts change their replication. */
+const REPLICATED_IN_CASSANDRA = ['system_auth', 'system_distributed', 'system_traces']
 
 export function applyKeyspaceStatement(draft: MapDraft, statement: KeyspaceStatement): void {
   const name = statement.keyspace
   if (statement.kind === 'createKeyspace' && isSystemKeyspace(name.toLowerCase())) {
     throw invalid(`System keyspace '${name}' is not user-modifiable`)
+  }
+  if (statement.kind === 'alterKeyspace' && REPLICATED_IN_CASSANDRA.includes(name)) {
+    parseKeyspaceOptions(statement.properties)
+    draft.warn(`The options of ${name} have no effect. Every node has all roles and system tables.`)
+    return
   }
   refuseSystemKeyspace(name)
   const present = draft.map.keyspaces?.find((each) => each.name === name && !each.isDropped)

@@ -13,6 +13,7 @@ import {
 } from '@cassiopeia/cql'
 import type { TableGrant } from '@cassiopeia/protocol'
 import type { Login } from '../../../cluster/access/login'
+import { isMet } from '../../../cluster/access/needs/need'
 import type { NodeContext } from '../../keys/node-context'
 import { checkWritable } from '../../keys/request-guards'
 
@@ -67,8 +68,11 @@ export function checkSchemaStatement(
   if (login.ended !== undefined) throw login.ended
   const what = describeStatement(statement, current)
   if ('keyspace' in statement) {
-    const mayCreate = login.permissions.mayUseTable('create', undefined, '')
-    if (statement.kind !== 'createKeyspace' || !mayCreate) login.check('members', what)
+    const { permissions } = login
+    if (statement.kind !== 'createKeyspace') login.check('members', what)
+    else if (!permissions.mayUseTable('create', undefined, '') && !isMet('members', permissions)) {
+      throw login.refuseTable('create', what, undefined, '')
+    }
   } else {
     const name = keyspaceOfStatement(statement, current)
     refuseSystemKeyspace(name)
