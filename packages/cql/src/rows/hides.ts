@@ -73,9 +73,11 @@ export function isLiveEntry(entry: Entry, nowSeconds: number): boolean {
   return isUnexpired(entry.expiry, nowSeconds)
 }
 
-/** The expiry 1 marks a value that the sweep has emptied. It has passed even at the time 0. */
+/** The sweep gives this expiry to expired entries. It has passed even at the time 0. */
+export const SWEPT_EXPIRY = 1
+
 export function isUnexpired(expiry: number, nowSeconds: number): boolean {
-  return expiry === 0 || (expiry > nowSeconds && expiry > 1)
+  return expiry === 0 || (expiry > nowSeconds && expiry > SWEPT_EXPIRY)
 }
 
 /** Orders the elements of a column. Different bytes may name one element, as 1.0 and 1.00 do. */

@@ -327,6 +327,21 @@ test('sweep: a long grace period: an expired value loses its bytes, and goes at 
   expect(world.leader.live).toEqual([])
 })
 
+test('sweep: an expired marker: it is rewritten once, and wins and loses as before', async () => {
+  const world = new Replicas()
+  const options = { terms: { graceMs: 864_000_000 } }
+  const [marker, timestamp] = [(expiry: number): Entry => ({ kind: 'marker', expiry }), 7n]
+  const nowSeconds = world.nowMs / 1_000
+  for (const c of [1, 2]) world.write(row(c), [marker(nowSeconds + 1)], world.all, timestamp)
+  world.prove()
+  expect(entriesOf(world.sweep(options).written)).toEqual([[marker(1)], [marker(1)]])
+  world.prove()
+  expect(world.sweep(options).written).toEqual([])
+  world.write(row(1), [marker(0)], world.all, timestamp)
+  world.write(row(2), [marker(nowSeconds + 9_000)], world.all, timestamp)
+  await world.expectUnchanged(world.all)
+})
+
 test('sweep: live rows with nulls: no later sweep is due', () => {
   const world = new Replicas()
   world.write(row(1), [set('a', null), set('b', 1), clear(true), element(1, 1)])

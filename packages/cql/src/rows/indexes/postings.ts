@@ -10,6 +10,7 @@
 import { CELL_HEADER_BYTES, COLOCATED_TOKEN_AT, isTombstone } from '@cassiopeia/protocol'
 import { splitPartitionKey, valueOfSortKey } from '../../types'
 import { EntryReader, NULL_LENGTH } from '../cell-value'
+import { SWEPT_EXPIRY } from '../hides'
 import { KeyPart, PARTITION_KEY_AT, partAtOf, placeEndOf } from '../row-key'
 import { ENTRY_CODES } from '../shape'
 import { TOKEN_BYTES, WHOLE_TOKEN_BYTES } from './candidates'
@@ -116,7 +117,7 @@ function valuesIn(
   for (const entry = new EntryReader(cell); values.length < countMax && entry.next(); ) {
     const { code, path, valueLength } = entry
     const deletes = code === ENTRY_CODES.delete || code === ENTRY_CODES.clear
-    if (deletes || valueLength === NULL_LENGTH) continue
+    if (deletes || valueLength === NULL_LENGTH || entry.expiry === SWEPT_EXPIRY) continue
     // Any value or marker makes the row exist, and so the values of its key.
     if (position >= 0) return [{ value: keyValueOf(source, cell) }]
     if (code === ENTRY_CODES.marker || entry.column !== number) continue

@@ -153,6 +153,6 @@ function bytesOf(subject: Subject, { best }: Rivalry): number {
   return RIVALRY_BYTES + subjectBytes + valueBytesOf(best)
 }
 
-export function valueBytesOf(entry: Entry | undefined): number {
+function valueBytesOf(entry: Entry | undefined): number {
   return entry?.kind === 'value' || entry?.kind === 'element' ? (entry.value?.length ?? 0) : 0
 }

@@ -1,11 +1,19 @@
 import { CELL_STAMP_AT, copyBytes, isTombstone, STAMP_BYTES, stampMs } from '@cassiopeia/protocol'
 import type { Table } from '../../schema'
 import { type CellContent, contentOfCell } from '../cell-value'
-import { compareVersions, deletedUpTo, NEVER, pathIdentity, type Version } from '../hides'
+import {
+  compareVersions,
+  deletedUpTo,
+  isDeletion,
+  NEVER,
+  pathIdentity,
+  SWEPT_EXPIRY,
+  type Version,
+} from '../hides'
 import type { Entry } from '../row'
 import { isDatedCell } from '../row-key'
 import { sweptCell } from '../write-cells'
-import { type Rivals, type Subject, valueBytesOf } from './rivals'
+import type { Rivals, Subject } from './rivals'
 import { AFTER_ALL, type SweepRule } from './sweep-rule'
 
 /** Gets the results of a sweep. */
@@ -43,7 +51,10 @@ interface Collection {
 }
 
 const MARKER: Subject = 0
-/** An expired value keeps its bytes if its whole cell will be spent within this time anyway. */
+/**
+ * An expired entry stays as it is if its whole cell will be spent within this time anyway. Indexes
+ * and views cannot wait for that, because each posting of such an entry costs a query one read.
+ */
 const SOON_MS = 3_600_000
 const NO_BYTES = Buffer.alloc(0)
 
@@ -99,12 +110,12 @@ export class RowJudge {
 
   /** Passes the change of a proven cell to the sink, or else the time at which it may change. */
   judge(cell: Buffer, content: CellContent): void {
-    const { rule, sink, heldFrom } = this.court
+    const { rule, sink, heldFrom, table } = this.court
     const { timestamp, entries } = content
     const graceEndMs = rule.graceEndMs(writtenMsOf(cell, content))
     const maySpend = graceEndMs <= rule.terms.proofMs && timestamp < heldFrom
     const kept: Entry[] = []
-    let [hidden, spent, unknown, expiredBytes] = [0, 0, 0, 0]
+    let [hidden, spent, unknown, expired] = [0, 0, 0, 0]
     /** When the last live entry expires. */
     let lastExpiry = 0
     for (const entry of entries) {
@@ -113,7 +124,7 @@ export class RowJudge {
       else if (verdict === 'spent') spent += 1
       else kept.push(entry)
       if (verdict === 'unknown') unknown += 1
-      else if (verdict === 'dead') expiredBytes += valueBytesOf(entry)
+      else if (verdict === 'dead') expired += Number(this.isNewlyExpired(entry))
       else if (verdict === 'live') {
         lastExpiry = Math.max(lastExpiry, (entry as Version).expiry || Number.POSITIVE_INFINITY)
       }
@@ -122,13 +133,14 @@ export class RowJudge {
     // Unfinished batches extend the grace period from one proof to the next, maybe for days.
     const isSpentSoon =
       lastExpiry === 0 && graceEndMs > proofMs + 1 && graceEndMs <= proofMs + SOON_MS
+    const hasPostings = table.indexes.length + table.views.length > 0
     const isChanged =
       kept.length === 0 ||
       rule.isRewritten(hidden) ||
-      (expiredBytes > 0 && !isSpentSoon) ||
+      (expired > 0 && (hasPostings || !isSpentSoon)) ||
       (spent > 0 && unknown > 0)
     if (isChanged) {
-      const left = kept.map((entry) => this.withoutExpiredValue(entry))
+      const left = kept.map((entry) => this.emptiedIfExpired(entry))
       sink.change(cell, withStampOf(cell, sweptCell(cell, left)))
     } else if (lastExpiry > 0) sink.due(Math.max(proofMs + 1, lastExpiry * 1_000 + leadMs))
     else if (graceEndMs > proofMs) sink.due(graceEndMs)
@@ -213,14 +225,20 @@ export class RowJudge {
   }
 
   /**
-   * An expired entry must stay for its grace period, but not its bytes. It gets the earliest
-   * expiry, so that no reader returns the empty value, whatever its clock says. It wins and loses
-   * against the same live entries as before, which null would not.
+   * An expired entry must stay for its grace period, but neither its bytes nor its postings. It
+   * gets the earliest expiry, so that no reader returns it, whatever its clock says.
+   *
+   * It wins and loses against the same live entries as before, which null would not: at an equal
+   * timestamp, values and markers alike beat a lasting entry, and lose to one that expires later.
    */
-  private withoutExpiredValue(entry: Entry): Entry {
-    if (entry.kind !== 'value' && entry.kind !== 'element') return entry
-    const isExpired = valueBytesOf(entry) > 0 && this.court.rule.hasExpired(entry.expiry)
-    return isExpired ? { ...entry, value: NO_BYTES, expiry: 1 } : entry
+  private emptiedIfExpired(entry: Entry): Entry {
+    if (isDeletion(entry) || !this.isNewlyExpired(entry)) return entry
+    return { ...entry, ...(entry.kind !== 'marker' && { value: NO_BYTES }), expiry: SWEPT_EXPIRY }
+  }
+
+  private isNewlyExpired(entry: Entry): boolean {
+    if (isDeletion(entry) || entry.expiry === SWEPT_EXPIRY) return false
+    return this.court.rule.hasExpired(entry.expiry)
   }
 
   private subjectOf(entry: Version): Subject {

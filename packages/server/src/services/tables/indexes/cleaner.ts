@@ -21,7 +21,7 @@ import { type Pace, rowOfPosting, type Span, termOfPosting, walk, walkPage } fro
 const SAMPLES = 8
 /**
  * A pass begins after this many changes for each posting that the last pass has kept; after one for
- * each if none was stale, as in a table that only grows.
+ * each if none was stale and no cell was swept, as in a table that only grows.
  */
 const CHANGES_SHARE = 1 / 4
 /** The time between the passes of an index with many changes, and with a few or with moves. */
@@ -83,7 +83,10 @@ export class Cleaner {
 
   /** Notes a span of postings that a look-up has read. */
   suspect(index: StoredIndex, { partition, lower, upper }: Span): void {
-    if (this.suspects.length >= SUSPECTS_MAX) return
+    // The further look-ups of a query keep one bound. They must not crowd out other queries.
+    const continues = ({ span, postings }: Task) =>
+      !postings && ((lower && span.lower?.equals(lower)) || (upper && span.upper?.equals(upper)))
+    if (this.suspects.length >= SUSPECTS_MAX || this.suspects.some(continues)) return
     this.suspects.push({ index, span: { partition, lower, upper } })
   }
 
@@ -102,6 +105,7 @@ export class Cleaner {
       const { changes, bytes, partition } = index
       const pass = { changes, bytes, epoch, keptPostings: 0, keptBytes: 0, endedMs: 0 }
       tasks.set(index, { index, span: { partition }, pass })
+      index.isSwept = false
     }
     for (const task of this.suspects.splice(0)) {
       const name = task.span.lower!.toString('latin1')
@@ -124,8 +128,8 @@ export class Cleaner {
     if (last === undefined) return true
     const changes = index.changes - last.changes
     const pauseMs = tuningOf(this.parts.ports).threshold('indexes.pause-ms', BUSY_PAUSE_MS, 100)
-    const pauses =
-      changes > last.keptPostings * (last.foundStale ? CHANGES_SHARE : 1) ? 1 : CALM_PAUSES
+    const share = last.foundStale || index.isSwept ? CHANGES_SHARE : 1
+    const pauses = changes > last.keptPostings * share ? 1 : CALM_PAUSES
     return (changes > 0 || epoch !== last.epoch) && nowMs >= last.endedMs + pauses * pauseMs
   }
 

@@ -9,6 +9,7 @@ import {
   cellBytes,
   cellKeyLength,
   cellSize,
+  cellValue,
   compareStamps,
   copyBytes,
   cqlPrefixBytes,
@@ -20,6 +21,7 @@ import {
   RESERVED_BYTE,
   readUint32,
   STAMP_BYTES,
+  SWEPT_FLAG,
   setCellKeyLength,
   setCellSize,
   ValueKind,
@@ -164,6 +166,7 @@ export class PostingWriter implements Postings {
     const { prefix, partition } = index
     const postings = postingsOf(index.definition, index.limits, cell)
     index.changes += Math.max(1, postings.length)
+    if (postings.length === 0) index.isSwept ||= (cellValue(cell, 0)[1]! & SWEPT_FLAG) !== 0
     for (const { term, row, value = NOTHING } of postings) {
       const rowAt = CELL_HEADER_BYTES + prefix.length + term.length
       const keyEnd = rowAt + row.length + 1

@@ -22,6 +22,8 @@ export class StoredIndex {
   bytes = 0
   /** Counts the table's written cells and the new postings, since each may leave a stale one. */
   changes = 0
+  /** Whether the sweep has rewritten a cell since the cleaner's last pass began. */
+  isSwept = false
   observer: PostingObserver | undefined
 
   constructor(
