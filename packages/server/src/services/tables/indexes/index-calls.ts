@@ -4,6 +4,7 @@ import type { ClusterView } from '../../../cluster/topology/cluster-view'
 import { checkReplicas } from '../../../cluster/topology/peer-interface'
 import { type AnsweredPartition, confirmNext } from '../../../replication/coordinator/confirm-next'
 import { assignReplicas } from '../../../replication/coordinator/scans/assign-replicas'
+import { ScanHedge } from '../../../replication/coordinator/scans/scan-hedge'
 import { MAP_WAIT_MS } from '../../keys/node-context'
 import { consistencyOf } from '../rows/levels'
 import { tableGoneError } from '../rows/table-gone'
@@ -43,11 +44,20 @@ interface Choice {
   readonly moving: readonly AnsweredPartition[]
 }
 
+/** The calls to the members of one `Choice`. */
+interface Round {
+  /** Never fails. The answers count only if no member has failed. */
+  readonly answers: Promise<unknown[]>
+  readonly pending: ReadonlySet<number>
+  readonly failed: ReadonlyMap<number, unknown>
+}
+
 type Ask = Parameters<IndexAccess['ask']>
 
 /**
  * Carries look-ups from a coordinator to the replicas. It chooses replicas as a scan does, and sends
- * each one call for all its partitions. If a replica fails or lacks the index, another is asked.
+ * each one call for all its partitions. If a replica fails, is slow or lacks the index, another is
+ * asked.
  */
 export class IndexCalls {
   private readonly choices = new BoundedMap<Choice>({ entriesMax: CHOICES_MAX })
@@ -60,16 +70,28 @@ export class IndexCalls {
 
   /** See `IndexAccess.ask`. */
   async ask(...[table, tokens, request, execution]: Ask): Promise<unknown[] | undefined> {
-    const { node, membership, schema } = this.parts
+    const { node, membership, schema, ports } = this.parts
     const failed = new Map<number, unknown>()
+    const hedge = new ScanHedge(ports.timers)
     const level = consistencyOf(execution.level)
     while (node.nowMs() < execution.deadlineMs) {
       if (schema().isRetired(table.number)) throw tableGoneError()
       const { view } = node
       try {
         const choice = this.choose(table, tokens, level, failed)
-        const answers = await this.askAll(choice, table, request, execution.deadlineMs, failed)
-        if (answers === undefined) continue
+        const round = this.askAll(choice, table, request, execution.deadlineMs)
+        const chooseAgain = () => {
+          this.choices.clear()
+          return this.choose(table, tokens, level, failed).members.map(({ seat }) => seat)
+        }
+        const answers = await hedge.wait(view, round.answers, () => [...round.pending], chooseAgain)
+        if (answers === undefined || round.failed.size > 0) {
+          this.choices.clear()
+          for (const [seat, error] of round.failed) failed.set(seat, error)
+          // Seats and replicas may have changed.
+          if (view.map !== node.view.map) failed.clear()
+          continue
+        }
         if (choice.moving.length === 0) return answers
         const timeoutMs = execution.deadlineMs - node.nowMs()
         await confirmNext(view, level, choice.moving, this.parts.calls, timeoutMs)
@@ -121,16 +143,15 @@ export class IndexCalls {
     throw new CassioError('CASSIO_CORRUPT', 'this replica may have lost rows, and is being rebuilt')
   }
 
-  /** @returns undefined if a replica has failed, and was added to `failed`. */
-  private async askAll(
+  private askAll(
     { view, base, members }: Choice,
     table: Table,
     request: IndexRequest,
     deadlineMs: number,
-    failed: Map<number, unknown>,
-  ): Promise<unknown[] | undefined> {
+  ): Round {
     const { node, calls } = this.parts
-    const before = failed.size
+    const pending = new Set(members.map(({ seat }) => seat))
+    const failed = new Map<number, unknown>()
     // The other half of the time is left for another replica.
     const timeoutMs = Math.max(1, (deadlineMs - node.nowMs()) / 2)
     const asked = members.map(({ seat, bitmap }) => {
@@ -139,17 +160,14 @@ export class IndexCalls {
         seat === view.ownIndex
           ? this.serve(call, deadlineMs)
           : calls.call(view.peers[seat], INDEX_METHOD, call, timeoutMs)
-      return answering.then(
-        (answer) => answer ?? failed.set(seat, NOT_BUILT),
-        (error) => failed.set(seat, error),
-      )
+      return answering
+        .then(
+          (answer) => answer ?? failed.set(seat, NOT_BUILT),
+          (error) => failed.set(seat, error),
+        )
+        .finally(() => pending.delete(seat))
     })
-    const answers = await Promise.all(asked)
-    if (failed.size === before) return answers
-    this.choices.clear()
-    // Seats and replicas may have changed.
-    if (view.map !== node.view.map) failed.clear()
-    return undefined
+    return { answers: Promise.all(asked), pending, failed }
   }
 
   /** @throws if too few replicas are left. */
