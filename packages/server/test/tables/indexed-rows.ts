@@ -18,7 +18,7 @@ const VALUES = 3
 
 /**
  * Writes the rows of `TABLE`, and checks the answers of `INDEXES`. Only the column `a` changes,
- * because a vector search reads at ONE. Call the asynchronous methods in `cluster.run`.
+ * because a vector search asks one replica. Call the asynchronous methods in `cluster.run`.
  */
 export class IndexedRows {
   /** The column `a`, by `k`. */

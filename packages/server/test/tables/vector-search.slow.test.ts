@@ -288,7 +288,7 @@ test("vector search: statements: Cassandra's rules hold", async () => {
     ]) {
       expect((await world.failure(text!)).message).toContain(phrase)
     }
-    const options = { level: CqlLevel.THREE, pageSize: 1 }
+    const options = { level: CqlLevel.QUORUM, pageSize: 1 }
     const page = await cluster.run(
       world.session.query(`SELECT n FROM t ${near} LIMIT 5`, [], options),
     )
@@ -308,5 +308,25 @@ test('indexes: below feature level 8: vectors and folding are refused, and other
     }
     const { warnings } = await cluster.run(world.session.query(onText(false)))
     expect(warnings).toEqual([expect.stringContaining('read the whole table')])
+  })
+})
+
+test('vector search: the asked replica has missed deletes: QUORUM returns no deleted row', () => {
+  const schema = ['CREATE TABLE t (k int PRIMARY KEY, v vector<float, 2>)', indexOn('v')]
+  return withTables({ schema, node: { hintBytesMax: 0 } }, async (world, cluster) => {
+    for (const k of upTo(12))
+      await world.run(`INSERT INTO t (k, v) VALUES (${k}, [1, ${k}])`, [], ALL)
+    cluster.kill(2)
+    await cluster.advance(5_000)
+    await cluster.run(world.newSession([0]).run('DELETE FROM t WHERE k IN ?', [upTo(8)]))
+    await cluster.run(cluster.restart(2))
+    await cluster.advance(2_000)
+    const session = world.newSession([2])
+    const search = async (level: CqlLevel) => {
+      const text = 'SELECT k FROM t ORDER BY v ANN OF [1, 0] LIMIT 2'
+      return (await cluster.run(session.run(text, [], { level }))).map(({ k }) => k)
+    }
+    expect(await search(CqlLevel.ONE)).toEqual([0, 1])
+    expect(await search(CqlLevel.QUORUM)).toEqual([8, 9])
   })
 })

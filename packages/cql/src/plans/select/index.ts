@@ -7,6 +7,7 @@
  * - `read-pages.ts` reads pages from the store until the result's page is full.
  * - `indexed-reader.ts` makes these pages from the `candidate-rows.ts` that indexes name.
  * - `views/view-reader.ts` makes the pages of a materialized view.
+ * - `waves.ts` decides how many rows these two read at a time.
  * - `row-collector.ts` filters, groups and counts their rows.
  * - `result-rows.ts` holds the result within its bounds, and sorts it if necessary.
  * - `nearest-search.ts` finds the `best-rows.ts` for a `nearest-order.ts`, which has no pages.

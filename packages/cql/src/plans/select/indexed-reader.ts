@@ -26,7 +26,7 @@ import {
   textOfToken,
   tokenOfCandidate,
 } from './candidate-rows'
-import { AHEAD_BYTES_MAX, CONCURRENT_READS_MAX } from './read-pages'
+import { Waves } from './waves'
 
 /** Scanning a row costs about as much as walking this many postings. */
 const ROW_POSTINGS = 8
@@ -42,7 +42,7 @@ const TURN_READS = 256
  * filter. It serves one attempt at one page of a result.
  *
  * 1. Ask the replicas for the candidates behind the cursor.
- * 2. Read the candidates in *waves* of concurrent reads. Each wave is a page.
+ * 2. Read the candidates in `Waves` of concurrent reads. Each wave is a page.
  * 3. Replicas walk a whole range for each request, or decline it. So scan about as long as they
  *    have searched before the next request, and double a budget that was too small. A range then
  *    costs only a few times as much as the cheaper of the two ways.
@@ -58,7 +58,7 @@ export class IndexedReader implements TableReader {
   private queue: string[] = []
   /** Each matching row below this bound was returned, or is in the queue. */
   private frontier = ''
-  private width: number
+  private readonly waves: Waves
   private reads = 0
   /** Step 3. It is infinite if no index is built. */
   private rowsToScan = 0
@@ -74,7 +74,7 @@ export class IndexedReader implements TableReader {
     this.predicates = prepared.map(({ bind }) => bind(execution))
     this.hasEquality = !prepared[0]!.isRange
     this.budget = indexes.firstBudget * (this.hasEquality ? 1 : ROW_POSTINGS)
-    this.width = Math.min(limit, CONCURRENT_READS_MAX)
+    this.waves = new Waves(execution, limit)
   }
 
   readTokens(read: TokenRead): Promise<RowPage> {
@@ -182,32 +182,22 @@ export class IndexedReader implements TableReader {
 
   /** Step 2. @returns undefined if the wave has found neither a row nor a cursor. */
   private async wave(read: TokenRead, to: string): Promise<RowPage | undefined> {
-    const { execution, reader } = this
     const groups = this.nextGroups(read.rowsMax, to)
     this.reads += groups.length
     const open = read.snapshot && partitionOfCandidate(read.after!.toString('latin1'))
     const fresh = { ...read, snapshot: undefined }
-    let bytes = 0
-    const pages = await Promise.all(
-      groups.map(async (group) => {
-        const continues = open && (isWholeToken(group[0]!) || group[0]!.startsWith(open))
-        const found = readCandidates(reader, group, continues ? read : fresh, execution)
-        const page = 'then' in found ? await found : found
-        bytes += page.bytes
-        execution.memory?.charge(page.bytes)
-        return page
-      }),
-    )
-    // From here on, the plan counts what it keeps of the page.
-    execution.memory?.charge(-bytes)
-    const fitting = Math.ceil((groups.length * AHEAD_BYTES_MAX) / (bytes + 1))
-    this.width = Math.min(2 * this.width, CONCURRENT_READS_MAX, fitting)
+    const pages = await this.waves.read(groups, (group, execution) => {
+      const continues = open && (isWholeToken(group[0]!) || group[0]!.startsWith(open))
+      return readCandidates(this.reader, group, continues ? read : fresh, execution)
+    })
+    if (pages === undefined) return undefined
+    const bytes = pages.reduce((sum, page) => sum + page.bytes, 0)
     const partitions: PartitionRows[] = []
     for (const page of pages) {
       partitions.push(...page.partitions)
       if (page.next === undefined) continue
       // The later pages are dropped, and their candidates stay in the queue.
-      this.width = 1
+      this.waves.width = 1
       return { ...page, partitions, bytes }
     }
     const last = groups.at(-1)!.at(-1)!
@@ -232,7 +222,7 @@ export class IndexedReader implements TableReader {
     for (let at = queue.length - 1; at >= 0 && groups.at(-1)?.length !== rowsMax; at -= 1) {
       const row = queue[at]!
       if (partition === undefined || !row.startsWith(partition)) {
-        const isFull = groups.length === this.width || queue.length - at > rowsMax
+        const isFull = groups.length === this.waves.width || queue.length - at > rowsMax
         if (isFull || (groups.length > 0 && this.isCut(row, to))) break
         partition = partitionOfCandidate(row)
         groups.push([])

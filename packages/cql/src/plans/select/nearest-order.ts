@@ -63,8 +63,11 @@ function checkRestrictions(table: Table, ordered: Column, where: RowRestrictions
   }
 }
 
-/** Checks an execution, and returns it with the consistency level ONE or LOCAL_ONE. */
-export function nearestExecution(execution: Execution, limit: number): Execution {
+/**
+ * Checks an execution, and returns the consistency level at which replicas search: ONE or
+ * LOCAL_ONE. Unlike in Cassandra, the rows are still read at the execution's own consistency level.
+ */
+export function searchLevelOf(execution: Execution, limit: number): CqlLevel {
   const { level, pageSize } = execution
   if (limit > LIMIT_MAX) {
     throw invalid(
@@ -74,13 +77,14 @@ export function nearestExecution(execution: Execution, limit: number): Execution
   if (pageSize > 0 && pageSize < limit) {
     execution.warn(`Top-K queries do not support paging. The page size has been set to ${limit}.`)
   }
-  if (level === CqlLevel.ONE || level === CqlLevel.LOCAL_ONE) return execution
-  const rule = 'Top-K queries can only be run with consistency level ONE or LOCAL_ONE.'
-  if (level === CqlLevel.SERIAL || level === CqlLevel.LOCAL_SERIAL) throw invalid(rule)
+  if (level === CqlLevel.ONE || level === CqlLevel.LOCAL_ONE) return level
+  if (level === CqlLevel.SERIAL || level === CqlLevel.LOCAL_SERIAL) {
+    throw invalid('Top-K queries cannot be run with consistency level SERIAL or LOCAL_SERIAL.')
+  }
   const lowered = level === CqlLevel.LOCAL_QUORUM ? 'LOCAL_ONE' : 'ONE'
-  execution.warn(`${rule} Downgrading the consistency level to ${lowered}.`)
-  // A copy would miss the changes of the deadline, and keep its warnings to itself.
-  return new Proxy(execution, {
-    get: (target, name) => (name === 'level' ? CqlLevel[lowered] : Reflect.get(target, name)),
-  })
+  execution.warn(
+    `Top-K queries search at ${lowered}, and may miss a new row. The rows that they find are read ` +
+      'at the requested consistency level.',
+  )
+  return CqlLevel[lowered]
 }

@@ -10,12 +10,12 @@ import {
   type TokenRead,
 } from '../../rows'
 import { tokenOf } from '../../types'
-import type { Execution, RowsResult, TableReader } from '../plan'
+import type { CqlLevel, Execution, RowsResult, TableReader } from '../plan'
 import type { TokenRange } from '../where/key-values'
 import { BestRows } from './best-rows'
 import { readCandidates, tokenOfCandidate } from './candidate-rows'
 import type { Query } from './query'
-import { CONCURRENT_READS_MAX } from './read-pages'
+import { Waves } from './waves'
 
 /** The candidates of one answer. They take at most about 2 MiB. */
 const COUNT_MAX = 4_096
@@ -35,6 +35,8 @@ export interface NearestReading {
   /** A partition key, or else a range of tokens. */
   readonly within: Buffer | TokenRange
   readonly limit: number
+  /** The consistency level at which the replicas are asked for candidates. */
+  readonly searchLevel: CqlLevel
 }
 
 /** Reads and takes the next page of some rows. @returns whether further pages follow. */
@@ -65,6 +67,7 @@ class NearestSearch {
   private readonly best: BestRows
   private readonly key: Buffer | undefined
   private readonly tokens: TokenRange
+  private readonly waves: Waves
   private readonly seen = new Set<string>()
 
   constructor(
@@ -76,6 +79,7 @@ class NearestSearch {
     const value = vector(execution)
     if (!value) throw invalid(`Invalid null or unset value for ANN OF on column ${column.name}`)
     this.vector = value
+    this.waves = new Waves(execution)
     this.best = new BestRows(query, execution, checkedPoint(index.definition, value), limit)
     this.key = 'lowest' in within ? undefined : within
     this.tokens =
@@ -119,7 +123,7 @@ class NearestSearch {
     count: number,
     below: number | null,
   ): Promise<(readonly Neighbour[])[] | undefined> {
-    const { query, execution, reader } = this.reading
+    const { query, execution, reader, searchLevel } = this.reading
     const { tokens, vector } = this
     const topOf = (token: bigint) => Number(token >> 32n) + 2 ** 31
     for (let waits = false; reader.indexes?.servesFilters; waits = true) {
@@ -134,7 +138,8 @@ class NearestSearch {
         isRepeat: this.seen.size > 0,
         waits,
       }
-      const lists = await reader.indexes.ask<NearestAnswer>(query.table, tokens, request, execution)
+      const asking = { level: searchLevel, deadlineMs: execution.deadlineMs }
+      const lists = await reader.indexes.ask<NearestAnswer>(query.table, tokens, request, asking)
       if (lists?.every((list) => typeof list !== 'string')) return lists
       if (lists === undefined ? waits : lists.includes('scarce')) break
       execution.onProgress?.()
@@ -145,42 +150,52 @@ class NearestSearch {
   /** Step 3. */
   private async readBest(neighbours: readonly Neighbour[]): Promise<void> {
     const { execution, reader, limit } = this.reading
-    const { seen, best, tokens } = this
-    const readRows = async ([row]: Neighbour) => {
-      seen.add(row)
-      const token = tokenOfCandidate(row)
-      if (token < tokens.lowest || token > tokens.highest) return
-      const readOn = this.pagesOf((read) => readCandidates(reader, [row], read, execution))
-      while (await readOn(PAGE_ROWS)) execution.onProgress?.()
-    }
+    const { seen, best, tokens, waves } = this
+    const isWithin = (row: string) =>
+      tokenOfCandidate(row) >= tokens.lowest && tokenOfCandidate(row) <= tokens.highest
     const queue = neighbours.filter(([row]) => !seen.has(row)).sort((a, b) => b[2] - a[2])
     for (;;) {
-      const width = Math.min(CONCURRENT_READS_MAX, Math.max(limit, seen.size))
-      const wave = queue.splice(0, width).filter(([, , upper]) => upper > best.floor)
+      const width = Math.min(waves.width, Math.max(limit, seen.size))
+      const wave = queue.slice(0, width).filter(([, , upper]) => upper > best.floor)
       if (wave.length === 0) return
-      await Promise.all(wave.map(readRows))
+      const rows = wave.map(([row]) => row).filter(isWithin)
+      const firsts = await waves.read(rows, (row, given) =>
+        readCandidates(reader, [row], this.readAfter(undefined, PAGE_ROWS), given),
+      )
+      if (firsts === undefined) continue
+      for (const [row] of queue.splice(0, wave.length)) seen.add(row)
+      for (const [at, first] of firsts.entries()) {
+        const readOn = this.pagesOf((read) =>
+          read.after === undefined ? first : readCandidates(reader, [rows[at]!], read, execution),
+        )
+        while (await readOn(PAGE_ROWS)) execution.onProgress?.()
+      }
+    }
+  }
+
+  private readAfter(last: RowPage | undefined, rowsMax: number): TokenRead {
+    return {
+      table: this.reading.query.table,
+      lowest: this.tokens.lowest,
+      highest: this.tokens.highest,
+      ranges: this.reading.ranges,
+      after: last?.next,
+      snapshot: last?.snapshot,
+      restarts: this.restarts,
+      rowsMax,
+      skipsPartition: false,
+      partitionRowsMax: Infinity,
     }
   }
 
   private pagesOf(readPage: (read: TokenRead) => RowPage | Promise<RowPage>): NextPage {
-    const { query, execution, ranges } = this.reading
-    const { key, tokens, restarts } = this
+    const { execution } = this.reading
+    const { key } = this
     let last: RowPage | undefined
     /** The latest partition that has had rows. */
     let filled: Buffer | undefined
     return async (rowsMax) => {
-      const page = await readPage({
-        table: query.table,
-        lowest: tokens.lowest,
-        highest: tokens.highest,
-        ranges,
-        after: last?.next,
-        snapshot: last?.snapshot,
-        restarts,
-        rowsMax,
-        skipsPartition: false,
-        partitionRowsMax: Infinity,
-      })
+      const page = await readPage(this.readAfter(last, rowsMax))
       // Static columns count as a row only if their partition has none on any page.
       const open = page.next && (key ?? page.openPartitionKey)
       const partitions = page.partitions.filter(({ partitionKey, rows }) => {

@@ -97,7 +97,7 @@ export function ownErrorOf(thrown: unknown): CassioError {
 export function longReadError(error: unknown): unknown {
   if (!(error instanceof CassioError) || error.code !== 'CASSIO_TIMEOUT') return error
   const message = 'the SELECT has passed too many rows to finish a page in time'
-  const advice = 'Name a partition key or a range of tokens, or raise --resp-timeout-ms.'
+  const advice = 'Restrict more of the primary key or the tokens, or raise --resp-timeout-ms.'
   return new CassioError(error.code, message, { advice, causes: error.causes })
 }
 

@@ -26,7 +26,7 @@ import { splitPartitionKey, tokenOf } from '../../../types'
 import { CqlLevel, type Execution, type TableReader } from '../../plan'
 import { ALL_ROWS, isInRanges } from '../../where/clustering-ranges'
 import { partitionOfCandidate, readCandidates, textOfToken } from '../candidate-rows'
-import { AHEAD_BYTES_MAX, CONCURRENT_READS_MAX } from '../read-pages'
+import { Waves } from '../waves'
 import { behind, boundPast, cut, PostingQueue, spansFrom } from './posting-queue'
 import type { KeyTest, PreparedView } from './prepared-view'
 import { ViewPage, type ViewRow } from './view-page'
@@ -45,7 +45,7 @@ const OVERSIZED: TextSpan = [OVERSIZED_TERM, behind(OVERSIZED_TERM)]
  * Reads a materialized view as if it were a table. For each page:
  *
  * 1. Fetch the postings behind the cursor from the replicas (`PostingQueue`).
- * 2. Read the table's rows that they name, in *waves* of concurrent reads.
+ * 2. Read the table's rows that they name, in `Waves` of concurrent reads.
  * 3. Keep a row under its present key. If that has another term than these postings, the row waits
  *    until the postings have passed that term, since its new posting may be younger than step 1.
  * 4. End the page only where the next posting has another term than the last row. Rows with one
@@ -58,8 +58,7 @@ export class ViewReader implements TableReader {
   private readonly test: KeyTest | undefined
   /** The execution, with the consistency level at which postings and rows are read. */
   private readonly reading: Execution
-  /** The most postings of a wave. It adapts to the size of the rows. */
-  private width = CONCURRENT_READS_MAX
+  private readonly waves: Waves
   private steps = 0
 
   constructor(
@@ -69,6 +68,7 @@ export class ViewReader implements TableReader {
   ) {
     this.test = prepared.bindTest?.(execution)
     this.reading = withoutSerial(execution)
+    this.waves = new Waves(this.reading)
   }
 
   async readPartition(read: PartitionRead): Promise<RowPage> {
@@ -138,12 +138,15 @@ export class ViewReader implements TableReader {
         continue
       }
       const useful = Math.max(1, rowsMax - page.rows.length, taken - page.rows.length)
-      const wave = queue.postings.splice(0, Math.min(ready, useful, this.width))
-      taken += wave.length
+      const wave = queue.postings.splice(0, Math.min(ready, useful, this.waves.width))
       const named = new Set(wave.map(([term]) => term))
       const rows = wave.map(([, row]) => row)
       const add = (row: ViewRow) => (named.has(cut(row.key.term)) ? page : moved).add(row)
-      await this.readWave(rows, isWanted, add)
+      if (!(await this.readWave(rows, isWanted, add))) {
+        queue.postings.unshift(...wave)
+        continue
+      }
+      taken += wave.length
       for (const row of moved.takeBefore(queue.postings[0]?.[0])) page.add(row)
       const last = page.rows.at(-1)?.key
       if (last?.term === OVERSIZED_TERM) throw this.oversized(page.rows.at(-1)!.tableKey)
@@ -180,18 +183,16 @@ export class ViewReader implements TableReader {
     )
   }
 
-  /** Steps 2 and 3. */
+  /** Steps 2 and 3. @returns false if the rows must be read again, in narrower waves. */
   private async readWave(
     rows: readonly string[],
     keeps: (key: ViewKey) => boolean,
     add: (row: ViewRow) => void,
-  ): Promise<void> {
+  ): Promise<boolean> {
     await this.pace(rows.length)
     const passing = [...new Set(rows)].filter((row) => this.mayPass(row))
     const groups = groupBy(passing.sort(), partitionOfCandidate)
-    let bytesMax = 1
     const take = ({ partitions, bytes }: RowPage) => {
-      bytesMax = Math.max(bytesMax, bytes)
       this.execution.work?.reset(bytes)
       for (const { partitionKey: tableKey, rows: found } of partitions) {
         this.steps += found.length
@@ -207,24 +208,35 @@ export class ViewReader implements TableReader {
         }
       }
     }
-    await Promise.all(groups.map((group) => this.readGroup(group, take)))
-    this.width = Math.min(CONCURRENT_READS_MAX, Math.ceil(AHEAD_BYTES_MAX / bytesMax))
+    const firsts = await this.waves.read(groups, (group, execution) =>
+      this.readGroup(group, undefined, execution),
+    )
+    if (firsts === undefined) return false
+    for (const page of firsts) take(page)
+    // Few groups have further pages.
+    for (const [at, { next }] of firsts.entries()) {
+      let left = groups[at]!
+      for (let after = next; after !== undefined; await this.pace(1)) {
+        const passed = after.toString('latin1')
+        left = left.filter((row) => isWholeToken(row) || row > passed)
+        if (left.length === 0) break
+        const page: RowPage = await this.readGroup(left, after, this.reading)
+        take(page)
+        after = page.next
+      }
+    }
+    return true
   }
 
-  /** Reads all pages of a whole token, or of some rows of one partition of the table. */
-  private async readGroup(group: readonly string[], take: (page: RowPage) => void): Promise<void> {
-    const { table } = this.prepared
+  /** Reads a page of a whole token, or of some rows of one partition of the table. */
+  private readGroup(
+    group: readonly string[],
+    after: Buffer | undefined,
+    execution: Execution,
+  ): RowPage | Promise<RowPage> {
     const limits = { rowsMax: TOKEN_ROWS, partitionRowsMax: Infinity, skipsPartition: false }
-    let after: Buffer | undefined
-    for (let left = group; left.length > 0; await this.pace(1)) {
-      const read = { table, ranges: ALL_ROWS, after, ...limits }
-      const found: RowPage = await readCandidates(this.reader, left, read, this.reading)
-      take(found)
-      after = found.next
-      if (after === undefined) return
-      const passed = after.toString('latin1')
-      left = left.filter((row) => isWholeToken(row) || row > passed)
-    }
+    const read = { table: this.prepared.table, ranges: ALL_ROWS, after, ...limits }
+    return readCandidates(this.reader, group, read, execution)
   }
 
   private pace(steps: number): Promise<void> | undefined {

@@ -295,7 +295,7 @@ export class RowStore implements TableStore {
   }
 
   private sourceFor(execution: Execution): ReplicaSource {
-    const span = this.node.transport.tracing?.spanOf(execution)
+    const span = this.node.transport.tracing?.spanOf(execution.origin ?? execution)
     const level = consistencyOf(execution.level)
     return new ReplicaSource(this.sources, level, execution.deadlineMs, execution.memory, span)
   }
