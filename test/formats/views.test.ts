@@ -1,4 +1,7 @@
-/** The schema and the postings of materialized views, as feature level 8 writes them. */
+/**
+ * The schema and the postings of materialized views, as feature level 8 writes them. `views-1` is
+ * of 0.6.0, which also kept postings for the rows that a view's `WHERE` excludes.
+ */
 import { decodeSchema, encodeSchema } from '@cassiopeia/cql'
 import { unpack } from '@cassiopeia/protocol'
 import { Catalogue } from '../../packages/server/src/services/tables/indexes/catalogue'
@@ -27,26 +30,42 @@ async function make(): Promise<FrozenFiles> {
 
 afterEach(() => jest.restoreAllMocks())
 
-test('formats: views: answer without a new build, and only they need format 2', async () => {
-  const files = await frozen('views-1', make)
-  await withTables(OPTIONS, async (world, cluster) => {
-    const added = jest.spyOn(Catalogue.prototype, 'add')
-    cluster.kill(0)
-    await cluster.advance(60_000)
-    cluster.machine(0).disk.wipe()
-    putFiles(cluster.machine(0), files)
-    await cluster.run(cluster.restart(0))
-    for (const v of ['a', LONG]) {
-      const rows = await world.run('SELECT * FROM m WHERE v = ?', [v], { isIdempotent: true })
-      expect(rows).toEqual([3, 2].map((c) => ({ v, c, k: v, w: 7 })))
-    }
-    expect(added).not.toHaveBeenCalled()
+test.each([
+  ['views-1', 1],
+  ['views-2', 0],
+])(
+  'formats: %s: answers without waiting for a build; only views need format 2',
+  async (name, builds) => {
+    const files = await frozen(name, make)
+    await withTables(OPTIONS, async (world, cluster) => {
+      const added = jest.spyOn(Catalogue.prototype, 'add')
+      const stuck = jest
+        .spyOn(Catalogue.prototype, 'markBuilt')
+        .mockRejectedValue(new Error('full'))
+      const dropped = jest.spyOn(Catalogue.prototype, 'drop')
+      cluster.kill(0)
+      await cluster.advance(60_000)
+      cluster.machine(0).disk.wipe()
+      putFiles(cluster.machine(0), files)
+      await cluster.run(cluster.restart(0))
+      for (const drops of [0, builds]) {
+        await cluster.advance(5_000)
+        for (const v of ['a', LONG]) {
+          const rows = await world.run('SELECT * FROM m WHERE v = ?', [v], { isIdempotent: true })
+          expect(rows).toEqual([3, 2].map((c) => ({ v, c, k: v, w: 7 })))
+        }
+        expect(await world.run('SELECT * FROM system.built_views')).toHaveLength(1)
+        expect(dropped).toHaveBeenCalledTimes(drops)
+        stuck.mockRestore()
+      }
+      expect(added).toHaveBeenCalledTimes(builds)
 
-    // biome-ignore lint/complexity/useLiteralKeys: the field is private
-    const content = () => cluster.node(0)['services'].membership.view!.map.cqlSchema!.content
-    expect(encodeSchema(decodeSchema(content()))).toEqual(content())
-    expect(unpack(content())).toEqual([2, expect.anything()])
-    await world.run('DROP MATERIALIZED VIEW m')
-    expect(unpack(content())).toEqual([1, expect.anything()])
-  })
-})
+      // biome-ignore lint/complexity/useLiteralKeys: the field is private
+      const content = () => cluster.node(0)['services'].membership.view!.map.cqlSchema!.content
+      expect(encodeSchema(decodeSchema(content()))).toEqual(content())
+      expect(unpack(content())).toEqual([2, expect.anything()])
+      await world.run('DROP MATERIALIZED VIEW m')
+      expect(unpack(content())).toEqual([1, expect.anything()])
+    })
+  },
+)

@@ -1,6 +1,7 @@
 /** Materialized views. `test/conformance/cql-views.slow.test.ts` has random statements. */
 import { CqlErrorCode, CqlLevel, encodeSchema, storedSchemaOf } from '@cassiopeia/cql'
 import { Catalogue } from '../../src/services/tables/indexes/catalogue'
+import { IndexCalls } from '../../src/services/tables/indexes/index-calls'
 import { decideEdit } from '../../src/services/tables/schema/decide-edit'
 import { connectClient } from '../node/support'
 import { failureOf, type TableWorld, withTables } from './cluster'
@@ -282,3 +283,68 @@ test('views: a member may run 0.5.0: they are refused', () =>
   withTables({ nodes: 1, node: { featureLevelMax: 7 }, schema: [TABLE] }, async (world) => {
     expect((await world.failure(VIEW)).message).toContain('feature level 8 is needed')
   }))
+
+describe('views: a selective WHERE', () => {
+  const table = `CREATE TABLE t (k text, s frozen<map<int, int>>, c int, d decimal, v int,
+    PRIMARY KEY ((k, s), c, d)) WITH CLUSTERING ORDER BY (c DESC, d ASC)`
+  /** With the number of rows that each admits, of 36. All these views have the same key. */
+  const FILTERS = Object.entries({
+    "k = 'a'": 18,
+    "k > 'A' AND c IN (0, 2)": 12,
+    'c > 0 AND c <= 1': 12,
+    'c < 1 AND d = 1.00': 4,
+    '(c, d) > (0, 1) AND (c) < (2)': 16,
+    '(c, d) IN ((1, 1), (2, 0))': 8,
+    's CONTAINS 1': 18,
+    's CONTAINS KEY 1 AND d >= 2': 6,
+    'c IN ()': 0,
+  })
+  const views = FILTERS.map(([filter], at) => {
+    const others = [...'kscdv'].filter((name) => !new RegExp(`\\b${name}\\b`).test(filter))
+    return `CREATE MATERIALIZED VIEW m${at} AS SELECT * FROM t WHERE ${filter}
+      ${others.map((name) => `AND ${name} IS NOT NULL`).join(' ')} PRIMARY KEY (v, c, d, k, s)`
+  })
+  const withRows = (body: (world: TableWorld) => Promise<void>) =>
+    withTables({ nodes: 1, schema: [table, ...views.slice(0, 4)] }, async (world) => {
+      await world.run(`UPDATE t SET v = 1 WHERE k IN ('a', 'A') AND s IN ({1: 2}, {2: 1})
+        AND c IN (0, 1, 2) AND d IN (0, 1.0, 2)`)
+      for (const view of views.slice(4)) await world.run(view)
+      await world.cluster.advance(2_000)
+      await body(world)
+    })
+
+  test('only the rows of the view have postings', () =>
+    withRows(async (world) => {
+      const asks = jest.spyOn(IndexCalls.prototype, 'ask')
+      for (const [at, [filter, count]] of FILTERS.entries()) {
+        const rows = await world.run(`SELECT k FROM m${at}`)
+        const [{ postings }] = await asks.mock.results.at(-1)!.value
+        expect([filter, rows.length, postings.length]).toEqual([filter, count, count])
+      }
+    }))
+
+  test('the coordinator names only the key, as in 0.6.0: it gets the same rows', () =>
+    withRows(async (world) => {
+      const readAll = async () => {
+        const found = []
+        for (const at of FILTERS.keys()) {
+          for (const order of ['ASC', 'DESC']) {
+            const text = `SELECT * FROM m${at} WHERE v = 1 ORDER BY c ${order}`
+            found.push(await world.run(text, [], { pageSize: 3 }))
+          }
+        }
+        return found
+      }
+      const expected = await readAll()
+      const { serve } = IndexCalls.prototype
+      jest.spyOn(IndexCalls.prototype, 'serve').mockImplementation(function (
+        this: IndexCalls,
+        call,
+        deadlineMs,
+      ) {
+        const request = { ...call.request, kept: undefined } as unknown as typeof call.request
+        return serve.call(this, { ...call, request }, deadlineMs)
+      })
+      expect(await readAll()).toEqual(expected)
+    }))
+})

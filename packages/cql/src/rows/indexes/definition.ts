@@ -4,6 +4,7 @@ import type { CqlType } from '../../types'
 import type { TableId } from '../row-key'
 import type { Folding } from './terms'
 import type { VectorSpace } from './vectors'
+import type { KeyCondition } from './view-selection'
 
 /** Says where the cells of a table have the values of one column. */
 export interface ColumnSource {
@@ -34,6 +35,8 @@ export interface ViewIndex extends ColumnSource {
   readonly kind: 'view'
   readonly viewPartitionKey: readonly number[]
   readonly viewClustering: readonly (ColumnSource['clustering'][0] & { readonly from: number })[]
+  /** Only the rows that meet all of these get postings. */
+  readonly conditions?: readonly KeyCondition[]
 }
 
 /** Plain data, which the catalogue stores as JSON. Equal definitions yield equal postings. */
@@ -44,11 +47,13 @@ export interface DefinedIndex<Definition = IndexDefinition> {
   /** The hash of the definition. Nodes name an index by it. */
   readonly id: string
   readonly definition: Definition
+  /** For a definition with `conditions`: the id without them. That index can serve the view too. */
+  readonly wholeId?: string
 }
 
 const defined = new WeakMap<Table, readonly DefinedIndex[]>()
 
-/** Returns what replicas keep for a table. It begins with one item for each of `Table.indexes`. */
+/** Returns one item for each of `Table.indexes`, and then one without `conditions` for each view. */
 export function definedIndexes(table: Table): readonly DefinedIndex[] {
   if (!defined.has(table)) {
     const define = (index: Index, at: number) =>
@@ -63,6 +68,14 @@ export function definedView(view: Table): DefinedIndex<ViewIndex> {
   const isOwn = ({ name, definition }: DefinedIndex) =>
     definition.kind === 'view' && name === view.name
   return definedIndexes(view.viewOf!.table).find(isOwn) as DefinedIndex<ViewIndex>
+}
+
+export function withConditions(
+  { name, id, definition }: DefinedIndex<ViewIndex>,
+  conditions: readonly KeyCondition[],
+): DefinedIndex<ViewIndex> {
+  const selective = named(name, { ...definition, conditions }) as DefinedIndex<ViewIndex>
+  return { ...selective, wholeId: id }
 }
 
 export function vectorIndexOn(table: Table, column: Column): DefinedIndex<VectorIndex> | undefined {

@@ -5,6 +5,7 @@
  * - `definition`: all that a replica must know to keep an index, without the schema.
  * - `terms`: the bytes under which a value is found.
  * - `view-terms`: those under which a materialized view finds a row.
+ * - `view-selection`: the rows that a view's `WHERE` admits.
  * - `postings`: the entries that one cell adds to an index.
  * - `vectors`: the postings of vectors, and their scores.
  * - `posting-judge`: the rule by which a posting may be removed.
@@ -18,4 +19,5 @@ export * from './posting-judge'
 export * from './postings'
 export * from './terms'
 export * from './vectors'
+export * from './view-selection'
 export * from './view-terms'

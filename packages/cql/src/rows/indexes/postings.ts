@@ -17,6 +17,7 @@ import { TOKEN_BYTES, WHOLE_TOKEN_BYTES } from './candidates'
 import type { ColumnIndex, ColumnSource, IndexDefinition, ViewIndex } from './definition'
 import { cutTerm, TERM_BYTES_MAX, termOf, WILDCARD } from './terms'
 import { vectorPostings } from './vectors'
+import { meetsCondition } from './view-selection'
 import { VIEW_ROW_BYTES_MAX, viewKeyOf } from './view-terms'
 
 export interface Posting {
@@ -102,11 +103,13 @@ function viewPostings(index: ViewIndex, cell: Buffer, row: Buffer): readonly Pos
   const [found] = valuesIn(index, cell, 1)
   if (found === undefined) return NONE
   const clustering = new EntryReader(cell).clustering ?? clusteringIn(index, cell)
-  const key = viewKeyOf(index, [...partitionKeyIn(index, cell), ...clustering, found.value])
+  const values = [...partitionKeyIn(index, cell), ...clustering, found.value]
+  if (index.conditions?.some((each) => !meetsCondition(each, values))) return NONE
+  const key = viewKeyOf(index, values)
   return [{ term: Buffer.from(key.term.slice(0, TERM_BYTES_MAX), 'latin1'), row }]
 }
 
-/** Returns a column's first values or elements in a cell, also expired ones. */
+/** Returns a column's first values or elements in a cell. Expired ones count until their sweep. */
 function valuesIn(
   source: ColumnSource,
   cell: Buffer,

@@ -30,7 +30,10 @@ export type ViewPosting = readonly [term: string, row: string]
 /** Asks for the first postings of some spans. The spans are disjoint, and in the order of reading. */
 export interface ViewRequest {
   readonly kind: 'view'
+  /** The id of the view's index without `conditions`. */
   readonly index: string
+  /** The id of the index that replicas keep for the view. 0.6.0 neither sends nor reads it. */
+  readonly kept?: string
   readonly spans: readonly TextSpan[]
   readonly isReverse: boolean
   readonly count: number

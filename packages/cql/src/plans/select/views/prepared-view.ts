@@ -1,13 +1,13 @@
 import { CqlError, invalid } from '../../../common/errors'
-import { Work } from '../../../common/work'
-import { type DefinedIndex, definedView, type ViewIndex } from '../../../rows'
+import type { DefinedIndex, ViewIndex } from '../../../rows'
 import type { Schema, Table } from '../../../schema'
-import { NOT_NULL, parseStatement, type SelectStatement, whereText } from '../../../syntax'
 import { TermScope } from '../../../terms'
 import type { Execution } from '../../plan'
 import { divideClustering, isInRanges, rangesOf } from '../../where/clustering-ranges'
-import { prepareRestrictions } from '../../where/restriction'
+import type { Restrictions } from '../../where/restriction'
 import { bindFilter } from '../../where/row-filter'
+import { keptView } from './selective-index'
+import { constantBindings, restrictionsOfView } from './view-where'
 
 /** Tests the primary key of a row of the table. A view's `WHERE` restricts no other column. */
 export type KeyTest = (key: readonly Buffer[], clustering: readonly Buffer[]) => boolean
@@ -23,27 +23,21 @@ export interface PreparedView {
 const NO_CURSOR = Buffer.alloc(0)
 
 export function prepareView(view: Table, scope: TermScope): PreparedView {
-  const { table, stored } = view.viewOf!
-  const filters = stored.where.filter(([, rest]) => rest !== NOT_NULL)
-  const bindTest = filters.length > 0 ? prepareTest(table, whereText(filters), scope) : undefined
-  return { view, table, index: definedView(view), bindTest }
+  const { table } = view.viewOf!
+  const where = restrictionsOfView(view, scope)
+  const index = keptView(view, scope.schema)
+  return { view, table, index, bindTest: where && prepareTest(table, where) }
 }
 
 /** @throws CqlError `invalid` if the `WHERE` clause of a view does not fit its table. */
 export function checkViewFilters(schema: Schema, keyspace: string): void {
-  const refuse = () => {
-    throw invalid('its values must be constant')
-  }
-  const source = { timeUuid: refuse, randomUuid: refuse }
   const views = [...schema.keyspaces.get(keyspace)!.tables.values()].flatMap((table) => {
     const { filling } = table.stored
     return table.views.concat(filling ? schema.fillingByNumber(filling.number)!.views : [])
   })
   for (const view of views) {
-    const bindings: Partial<Execution> = { values: [], source, work: new Work() }
-    Object.defineProperty(bindings, 'wallMs', { get: refuse })
     try {
-      prepareView(view, new TermScope(schema, [])).bindTest?.(bindings as Execution)
+      prepareView(view, new TermScope(schema, [])).bindTest?.(constantBindings())
     } catch (error) {
       if (!(error instanceof CqlError)) throw error
       throw invalid(`The WHERE clause of the view ${view.name} would be invalid: ${error.message}`)
@@ -51,9 +45,7 @@ export function checkViewFilters(schema: Schema, keyspace: string): void {
   }
 }
 
-function prepareTest(table: Table, text: string, scope: TermScope): PreparedView['bindTest'] {
-  const { where } = parseStatement(`SELECT * FROM t WHERE ${text}`).statement as SelectStatement
-  const restrictions = prepareRestrictions(where, table, scope, () => true)
+function prepareTest(table: Table, restrictions: Restrictions): PreparedView['bindTest'] {
   const parts = divideClustering(restrictions.clustering)
   return (execution) => {
     const ranges = rangesOf(parts, execution)

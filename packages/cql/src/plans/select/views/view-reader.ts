@@ -127,8 +127,9 @@ export class ViewReader implements TableReader {
     const { memory } = this.execution
     const page = new ViewPage(rowsMax, isReverse, memory)
     const moved = new ViewPage(rowsMax, isReverse, memory)
+    const { id: kept, wholeId: index = kept } = this.prepared.index
     const queue = new PostingQueue(terms, isReverse, rowsMax + 1, memory, (spans, count) =>
-      this.ask({ kind: 'view', index: this.prepared.index.id, spans, isReverse, count }),
+      this.ask({ kind: 'view', index, kept, spans, isReverse, count }),
     )
     for (let taken = 0; queue.postings.length > 0 || !queue.isComplete; ) {
       // One posting stays in the queue, for step 4.

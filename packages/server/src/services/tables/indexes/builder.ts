@@ -1,4 +1,4 @@
-import { definedIndexes, type IndexDefinition, type Schema, tablePrefix } from '@cassiopeia/cql'
+import { type DefinedIndex, keptIndexes, type Schema, tablePrefix } from '@cassiopeia/cql'
 import { messageOf, tuningOf } from '@cassiopeia/env'
 import {
   afterPrefix,
@@ -42,7 +42,7 @@ export class Builder {
   private readonly dropping = new WeakSet<StoredIndex>()
   private readonly pacer: Pacer
   private schema: Schema | undefined
-  private wanted = new Map<string, IndexDefinition>()
+  private wanted = new Map<string, DefinedIndex>()
   private running: Promise<void> | undefined
 
   constructor(private readonly parts: IndexParts) {
@@ -60,8 +60,10 @@ export class Builder {
   wake(): void {
     const schema = this.parts.schema()
     if (schema !== this.schema) {
-      const indexes = [...schema.tables, ...fillingsOf(schema)].flatMap(definedIndexes)
-      this.wanted = new Map(indexes.map(({ id, definition }) => [id, definition]))
+      const indexes = [...schema.tables, ...fillingsOf(schema)].flatMap((table) =>
+        keptIndexes(table, schema),
+      )
+      this.wanted = new Map(indexes.map((index) => [index.id, index]))
       this.schema = schema
       this.failures.clear()
     }
@@ -97,11 +99,18 @@ export class Builder {
   private stepOf(id: string): (() => Promise<void>) | undefined {
     const { catalogue } = this.parts
     const index = catalogue.indexes.get(id)
-    const definition = this.wanted.get(id)
+    const definition = this.wanted.get(id)?.definition
     if (index === undefined) return definition && (() => catalogue.add(definition))
-    if (definition === undefined) this.dropping.add(index)
+    if (definition === undefined && !this.standsIn(index)) this.dropping.add(index)
     if (this.dropping.has(index)) return () => catalogue.drop(index)
     return index.isBuilt ? undefined : () => this.build(index)
+  }
+
+  /** 0.6.0 kept all rows of a selective view. Such an index answers until its successor is built. */
+  private standsIn({ id, isBuilt }: StoredIndex): boolean {
+    const { indexes } = this.parts.catalogue
+    const needsIt = (each: DefinedIndex) => each.wholeId === id && !indexes.get(each.id)?.isBuilt
+    return isBuilt && [...this.wanted.values()].some(needsIt)
   }
 
   private async attempt(id: string, step: () => Promise<void>): Promise<boolean> {

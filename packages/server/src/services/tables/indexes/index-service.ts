@@ -1,4 +1,4 @@
-import { definedIndexes, type IndexAccess, type Table } from '@cassiopeia/cql'
+import { type IndexAccess, keptIndexes, type Table } from '@cassiopeia/cql'
 import { tuningOf } from '@cassiopeia/env'
 import { FeatureLevel, featureLevelOf } from '@cassiopeia/protocol'
 import { usesShortcut } from '../../../base/common/shortcuts'
@@ -60,14 +60,15 @@ export class IndexService implements IndexAccess {
     const [table, , request, { deadlineMs }] = asked
     const ask = () => this.calls.ask(...asked) as Promise<Answer[] | undefined>
     if (request.kind !== 'view') return this.isEnabled ? ask() : Promise.resolve(undefined)
-    return whenBuilt(this.parts, { table, id: request.index, deadlineMs }, ask)
+    return whenBuilt(this.parts, { table, id: request.kept!, deadlineMs }, ask)
   }
 
   states(): IndexState[] {
     const { builder, parts } = this
     return parts.schema().tables.flatMap((table) =>
-      definedIndexes(table).map(({ name, id, definition }) => {
-        const index = parts.catalogue.indexes.get(id)
+      keptIndexes(table, parts.schema()).map(({ name, id, wholeId = id, definition }) => {
+        const [own, whole] = [id, wholeId].map((each) => parts.catalogue.indexes.get(each))
+        const index = !own?.isBuilt && whole?.isBuilt ? whole : own
         const { isBuilt = false, bytes = 0 } = index ?? {}
         const progress = index === undefined ? 0 : builder.progressOf(index)
         const problem = builder.failures.get(id)?.reason

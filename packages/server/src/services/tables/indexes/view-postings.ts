@@ -1,5 +1,5 @@
 import {
-  definedIndexes,
+  keptIndexes,
   type Table,
   type ViewAnswer,
   type ViewPosting,
@@ -10,6 +10,7 @@ import { sleep } from '@cassiopeia/env'
 import { afterPrefix, CassioError } from '@cassiopeia/protocol'
 import type { IndexParts } from './index-parts'
 import type { LookUp } from './look-up'
+import type { StoredIndex } from './stored-index'
 import { rowOfPosting, termOfPosting, type Visitor } from './walk'
 
 /** An answer ends at this size. A coordinator holds one of each replica, for up to 16 partitions. */
@@ -22,10 +23,46 @@ const PAUSE_MS_MAX = 200
 /** Answers the reader of a materialized view. @returns null if the view is not built. */
 export async function findViewPostings(
   lookUp: LookUp,
-  { index: id, spans, isReverse: reverse, count }: ViewRequest,
+  tableNumber: number,
+  request: ViewRequest,
 ): Promise<ViewAnswer | null> {
-  const index = lookUp.index(id)
-  if (index === undefined) return null
+  const { index: wholeId, kept } = request
+  const index = lookUp.index(kept ?? wholeId) ?? lookUp.index(wholeId)
+  if (index !== undefined) return firstPostings(lookUp, index, request)
+  if (kept !== undefined) return null
+  // A coordinator of 0.6.0 names only the key of its view, and applies the `WHERE` itself. So it
+  // gets the postings of all selective views with that key.
+  const schema = lookUp.parts.schema()
+  const table = schema.tableByNumber(tableNumber)
+  const views = table === undefined ? [] : keptIndexes(table, schema)
+  const answers: ViewAnswer[] = []
+  for (const { id } of views.filter((each) => (each.wholeId ?? each.id) === wholeId)) {
+    const selective = lookUp.index(id)
+    const answer = selective && (await firstPostings(lookUp, selective, request))
+    if (!answer) return null
+    answers.push(answer)
+  }
+  return answers.length === 0 ? null : united(answers, request)
+}
+
+/** The result ends with the shortest incomplete answer, so that it has no gaps. */
+function united(answers: readonly ViewAnswer[], { isReverse }: ViewRequest): ViewAnswer {
+  const byKey = new Map(answers.flatMap(({ postings }) => postings).map((it) => [it.join(''), it]))
+  const keys = [...byKey.keys()].sort()
+  if (isReverse) keys.reverse()
+  const ends = answers.flatMap((it) => (it.isComplete ? [] : [it.postings.at(-1)!.join('')]))
+  const count = keys.findIndex((key) => ends.includes(key)) + 1 || keys.length
+  return {
+    postings: keys.slice(0, count).map((key) => byKey.get(key)!),
+    isComplete: ends.length === 0,
+  }
+}
+
+async function firstPostings(
+  lookUp: LookUp,
+  index: StoredIndex,
+  { spans, isReverse: reverse, count }: ViewRequest,
+): Promise<ViewAnswer | null> {
   const postings: ViewPosting[] = []
   let bytes = 0
   const hasSpace = () => postings.length < count && bytes < ANSWER_BYTES_MAX
@@ -63,7 +100,7 @@ export async function whenBuilt<Answers>(
     const answers = await ask()
     if (answers !== undefined) return answers
     const table = schema().tableByNumber(view.table.number)
-    if (table === undefined || !definedIndexes(table).some(({ id }) => id === view.id)) {
+    if (table === undefined || !keptIndexes(table, schema()).some(({ id }) => id === view.id)) {
       throw new CassioError('CASSIO_STALE_MAP', 'the view was changed while it was read')
     }
     if (node.isStopping || node.transport.time.refresh() + pauseMs >= untilMs) return undefined
