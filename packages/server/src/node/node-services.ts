@@ -381,6 +381,7 @@ function connectKeyServices(
       lane: settings.lane,
       address: settings.advertise,
       calls,
+      time: parts.time,
       view,
       unreadiness: (level) => owner.unreadiness(level),
       metrics: () => reports.metrics(),

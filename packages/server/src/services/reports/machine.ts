@@ -12,6 +12,7 @@ import {
   type RepairProgress,
   sum,
 } from '@cassiopeia/protocol'
+import type { LoopTime } from '../../base/transport/loop-time'
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { fieldsOf } from '../../cluster/topology/peer-interface'
@@ -22,6 +23,7 @@ export interface MachineParts {
   /** This lane's own address. The functions below concern only this lane, too. */
   readonly address: string
   readonly calls: Pick<PeerCalls, 'call'>
+  readonly time: Pick<LoopTime, 'nowMs'>
   view(): ClusterView | undefined
   unreadiness(level?: ConsistencyLevel): string | undefined
   metrics(): string
@@ -45,6 +47,11 @@ interface Lane {
 
 /** A lane that takes longer counts as down. Probes and scrapes usually wait for 5 or 10 s. */
 const ANSWER_MS = 2_000
+/**
+ * A machine that has started is unready for this long while a lane has not joined, because `--add`
+ * needs all lanes. Then it is ready anyway: lanes cannot join without a Raft leader.
+ */
+const JOINING_MS = 30_000
 
 export const LANE_UP = Object.freeze({
   name: 'cassiopeia_lane_up',
@@ -56,7 +63,11 @@ export const LANE_UP = Object.freeze({
 export class Machine {
   private readonly probes = new Map<ConsistencyLevel | undefined, Promise<string | undefined>>()
 
-  constructor(private readonly parts: MachineParts) {}
+  private readonly startedMs: number
+
+  constructor(private readonly parts: MachineParts) {
+    this.startedMs = parts.time.nowMs
+  }
 
   /**
    * Why one of the lanes is not ready; undefined if all are. Everyone may ask, so concurrent
@@ -122,6 +133,10 @@ export class Machine {
 
   private async probe(level?: ConsistencyLevel): Promise<string | undefined> {
     if (this.parts.view() === undefined) return this.parts.unreadiness(level)
+    const joining = this.lanes().find(({ seat }) => seat === undefined)
+    if (joining !== undefined && this.parts.time.nowMs < this.startedMs + JOINING_MS) {
+      return `lane ${joining.index}: it has not joined yet`
+    }
     const lanes = this.lanes().filter(({ isNeeded }) => isNeeded)
     const reasons = await this.ask<string | null>(lanes, {
       about: 'ready',
