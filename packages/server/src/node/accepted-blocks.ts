@@ -1,4 +1,4 @@
-import { loadScrub } from '@cassiopeia/storage'
+import { isDiskFull, loadScrub } from '@cassiopeia/storage'
 import type { DirectoryCheck } from './directory-check'
 import { ACCEPT_FILE } from './set-aside'
 
@@ -22,6 +22,11 @@ export async function giveUpAcceptedBlocks(
       await check.aside.link(paths)
       logger.error('damaged blocks are given up', { tables: paths.join() })
     })
+  } catch (error) {
+    if (!isDiskFull(error)) throw error
+    // The store is unchanged, and deletes the new tables when it opens. Only a running node can
+    // free space, and its status keeps reporting the blocks.
+    logger.error('damaged blocks stay, because the disk has no space for their new tables')
   } finally {
     await lock.release()
   }

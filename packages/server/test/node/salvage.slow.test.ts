@@ -1,4 +1,6 @@
+import { randomBytes } from 'node:crypto'
 import { CassioClient } from '@cassiopeia/client'
+import { sum } from '@cassiopeia/protocol'
 import { loadSalvage, type SimulatedCluster, startCluster } from '../../src'
 import { partsOf } from '../replication/transactions/internals'
 
@@ -161,3 +163,20 @@ test.each([false, true])(
       }
     }),
 )
+
+test('accepted blocks: the disk has no space for the new table: the node still starts', () =>
+  play(1, async (stage) => {
+    const { cluster, client, disk } = stage
+    await cluster.restart(0, { valueFileBytesMin: 0, memtableBytes: 4 << 20 })
+    await stage.sleep()
+    for (let i = 0; i < 20; i += 1) await client.set(`large-${i}`, randomBytes(40_000))
+    await partsOf(cluster, 0).store.flush()
+    await stage.sleep()
+    cluster.kill(0)
+    const sizeOf = (path: string) => disk.peek(path).length
+    const tables = disk.paths().filter((path) => path.endsWith('.table'))
+    disk.flipBit(tables.find((path) => sizeOf(path) > 700_000)!, 0)
+    disk.faults.quotaBytes = sum(disk.paths().map(sizeOf))
+    await stage.accept()
+    expect(JSON.stringify(cluster.machine(0).logLines())).toContain('damaged blocks stay')
+  }))
