@@ -438,7 +438,7 @@ export const NODE_OPTION_TABLE: OptionTable<CurrentOptions> = Object.freeze({
     type: 'flag',
     default: false,
     number: 'EPOCH',
-    doc: 'After most voters were lost for good: remove them, and decide on members here. Works once, then only with EPOCH.',
+    doc: 'Get a leader again. If most voters are lost for good, remove them, and decide on members here; if most answer, remove none. Works once, then only with EPOCH.',
   },
   featureLevelMax: integer(
     FEATURE_LEVEL_MAX,
