@@ -14,6 +14,8 @@ export type ReadText = (path: string) => string | undefined
 const ROOT = '/sys/fs/cgroup'
 /** `memory.high` counts as a limit too: above it a process is throttled until it is useless. */
 const MEMORY_FILES: readonly string[] = ['memory.max', 'memory.high', 'memory.limit_in_bytes']
+/** In version 1, this line also covers the parents that a container cannot see, as on ECS. */
+const INHERITED_LIMIT = /^hierarchical_memory_limit (\d+)$/m
 
 /**
  * Returns the lowest limit on this process's memory. A parent group's limit has the `source`
@@ -23,13 +25,15 @@ export function findMemoryLimit(
   read: ReadText = readText,
   machineBytes: number = totalmem(),
 ): Pick<MemoryLimit, 'bytes' | 'source'> {
-  const [ownBytes = Number.POSITIVE_INFINITY, ...above] = groupsOf('memory', read).flatMap(
-    (group) => {
-      const texts = MEMORY_FILES.map((name) => read(`${group}/${name}`))
-      return texts.some((text) => text !== undefined) ? [Math.min(...texts.map(limitIn))] : []
-    },
+  const groups = groupsOf('memory', read)
+  const [ownBytes = Number.POSITIVE_INFINITY, ...above] = groups.flatMap((group) => {
+    const texts = MEMORY_FILES.map((name) => read(`${group}/${name}`))
+    return texts.some((text) => text !== undefined) ? [Math.min(...texts.map(limitIn))] : []
+  })
+  const inherited = groups.map((group) =>
+    limitIn(INHERITED_LIMIT.exec(read(`${group}/memory.stat`) ?? '')?.[1]),
   )
-  const sharedBytes = Math.min(machineBytes, ...above)
+  const sharedBytes = Math.min(machineBytes, ...above, ...inherited)
   return ownBytes <= sharedBytes && ownBytes < machineBytes
     ? { bytes: ownBytes, source: 'container' }
     : { bytes: sharedBytes, source: 'machine' }
