@@ -143,7 +143,8 @@ function checkPart(
   }
 }
 
-function checkElements(count: number): void {
+/** @throws CqlError if one value cannot have this many elements, counting nested ones. */
+export function checkElements(count: number): void {
   if (count <= ELEMENTS_MAX) return
   throw invalid(`A value may have at most ${ELEMENTS_MAX} elements. Write them in parts.`)
 }

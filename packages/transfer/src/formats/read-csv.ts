@@ -8,6 +8,8 @@ import { entryOfExportedRow, isExportedTable } from './table-notation'
 
 /** The longest row: a value of 16 MiB with its quotes doubled, plus space for the other cells. */
 const ROW_LENGTH_MAX = 40 * 1024 * 1024
+/** Four times as many as Excel has. The limit on a row's length does not count empty cells. */
+const COLUMNS_MAX = 65_536
 const BATCH_ROWS = 512
 
 export interface TableOptions extends Pick<RowShape, 'trim' | 'warnings'> {
@@ -109,6 +111,13 @@ export async function* parseRows(
   const source = Readable.from(skipBytes(chunks, start.skippedBytes), { objectMode: false })
   source.on('error', (error) => parser.destroy(error))
   source.pipe(parser)
+  // The parser has no option for this limit, so the unfinished row is checked after each chunk.
+  const { state } = parser as unknown as { readonly state: { readonly record: readonly string[] } }
+  source.on('data', () => {
+    if (state.record.length <= COLUMNS_MAX) return
+    const problem = `line ${lines.last + 1}: the row has more than ${COLUMNS_MAX} values`
+    parser.destroy(invalid(problem, 'Check --separator, and the line ends of the file.'))
+  })
   try {
     yield* parser as AsyncIterable<ParsedRow>
   } catch (error) {

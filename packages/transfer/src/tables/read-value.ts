@@ -7,6 +7,7 @@
 import {
   type BoundValue,
   type CqlType,
+  checkElements,
   collectionValue,
   isStringOrBlob,
   joinParts,
@@ -22,10 +23,22 @@ const STRING = /"[^"\\]*(?:\\.[^"\\]*)*"|'[^']*(?:''[^']*)*'/y
 const WORD = /blob_as_\w+\(\w+\)|\d\d:\d\d:\d\d[.\d]*|[^,:()[\]{}"'\n]*/y
 const CLOSING: Readonly<Record<string, string>> = { '[': ']', '{': '}', '(': ')' }
 
-export function readValue(type: CqlType, text: string, spelling: Spelling, isCell: boolean): Value {
+/** Elements are counted while they are read, because each takes far more memory than its text. */
+interface Tally {
+  elements: number
+}
+
+/** @param tally Counts the elements of the whole value, if the text is a part of one. */
+export function readValue(
+  type: CqlType,
+  text: string,
+  spelling: Spelling,
+  isCell: boolean,
+  tally?: Tally,
+): Value {
   if (isNative(type)) return readScalar(type, text, spelling, isCell)
   const reader = new ValueReader(text, spelling)
-  const value = reader.value(type)
+  const value = reader.value(type, tally)
   if (reader.peek() !== undefined) throw reader.expected('the end')
   return value
 }
@@ -44,10 +57,10 @@ export class ValueReader {
     private readonly spelling: Spelling,
   ) {}
 
-  value(type: CqlType): Value {
+  value(type: CqlType, tally: Tally = { elements: 0 }): Value {
     const string = this.string()
     // Any value may be in a string, as the keys of a JSON object must be.
-    if (string !== undefined) return readValue(type, string, this.spelling, false)
+    if (string !== undefined) return readValue(type, string, this.spelling, false, tally)
     if (CLOSING[this.peek() ?? ''] === undefined) {
       const word = this.take(WORD)!.trim()
       if (word === '' && this.spelling.format === 'json') throw this.expected('a value')
@@ -64,17 +77,22 @@ export class ValueReader {
     }
     if (isNative(type)) throw this.expected(`a value of type ${type.kind}`)
     if (type.kind === 'user') {
-      if (this.peek() === '[') return this.value({ kind: 'tuple', parts: type.parts })
-      return joinParts(this.fields(type.fieldNames, type.parts).map((part) => part ?? null))
+      if (this.peek() === '[') return this.value({ kind: 'tuple', parts: type.parts }, tally)
+      return joinParts(this.fields(type.fieldNames, type.parts, tally).map((part) => part ?? null))
     }
     const items: Value[] = []
+    // As on a node, a vector of vectors counts as one flat vector.
+    const isCounted =
+      type.kind === 'vector' ? type.element.kind !== 'vector' : type.kind !== 'tuple'
     this.forEachItem(() => {
+      if (isCounted) checkElements(++tally.elements)
       if (type.kind === 'map') {
-        items.push(this.value(type.key))
+        items.push(this.value(type.key, tally))
         this.expect(':')
-        items.push(this.value(type.value))
-      } else if (type.kind !== 'tuple') items.push(this.value(type.element))
-      else if (items.length < type.parts.length) items.push(this.value(type.parts[items.length]!))
+        items.push(this.value(type.value, tally))
+      } else if (type.kind !== 'tuple') items.push(this.value(type.element, tally))
+      else if (items.length < type.parts.length)
+        items.push(this.value(type.parts[items.length]!, tally))
       else throw this.expected('the end of the tuple')
     })
     if (type.kind === 'tuple') return joinParts(items)
@@ -84,7 +102,7 @@ export class ValueReader {
   }
 
   /** Reads an object. The fields that it lacks are undefined. */
-  fields(names: readonly string[], types: readonly CqlType[]): BoundValue[] {
+  fields(names: readonly string[], types: readonly CqlType[], tally?: Tally): BoundValue[] {
     const values: BoundValue[] = names.map(() => undefined)
     this.forEachItem(() => {
       const name = this.string() ?? this.take(WORD)!
@@ -93,7 +111,7 @@ export class ValueReader {
       if (at < 0) throw invalid(`${abbreviate(name)} is not one of ${names.join(', ')}`)
       if (values[at] !== undefined) throw invalid(`${names[at]} is given twice`)
       try {
-        values[at] = this.value(types[at]!)
+        values[at] = this.value(types[at]!, tally)
       } catch (error) {
         throw located(names[at]!, error)
       }

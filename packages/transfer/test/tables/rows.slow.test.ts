@@ -207,3 +207,24 @@ test('table files: a key that Excel has rounded: refused, unless an export wrote
   const line = csvLine(columns, [Buffer.from('4.1E+12')], ',')
   expect(await read(`id\n${line}`, columns)).toBe("'4.1E+12'")
 })
+
+const NUMBERS: CqlType = { kind: 'list', element: NATIVE.int, isFrozen: true }
+const numbers = (count: number) => `[${'1,'.repeat(count - 1)}1]`
+
+test.each([
+  ['CSV', `id,v\n1,"[${numbers(131_072)},x"\n`],
+  ['JSON, in strings', `{"id":1,"v":["${numbers(70_000)}","${numbers(70_000)}",x]}`],
+])('table files: too many elements in %s: refused before the rest is read', async (_, file) => {
+  const columns = columnsOf({ v: { kind: 'list', element: NUMBERS, isFrozen: false } })
+  expect(await read(file, columns)).toMatch(/^line \d: v: .*at most 131072 elements/)
+})
+
+test('table files: two columns of the most elements: each is counted on its own', async () => {
+  const file = `{"id":1,"a":${numbers(131_072)},"b":${numbers(131_072)}}`
+  expect((await read(file, columnsOf({ a: NUMBERS, b: NUMBERS }))).slice(0, 7)).toBe('1,[1, 1')
+})
+
+test('table files: an endless row of separators: refused, and the line is named', async () => {
+  const file = `id,v\n1,2\n${','.repeat(300_000)}`
+  expect(await read(file, columnsOf({ v: NATIVE.int }))).toMatch(/^line 3: .*more than 65536/)
+})
