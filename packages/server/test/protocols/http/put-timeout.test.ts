@@ -1,6 +1,7 @@
 import type { SimulatedCluster } from '../../../src'
 import { OutputShare } from '../../../src/base/transport/output-budget'
-import { RequestBudget } from '../../../src/services/keys/request-budget'
+import { BodyBudget } from '../../../src/protocols/http/exchange/body-budget'
+import type { RequestBudget } from '../../../src/services/keys/request-budget'
 import { withCluster } from '../../node/support'
 import { WireClient } from '../../node/wire-client'
 import { ask, parseAnswers } from './http-client'
@@ -9,15 +10,25 @@ const TIMEOUT_MS = 5_000
 /** Enough for a request and its answer to cross the simulated network. */
 const TRAVEL_MS = 100
 const ALL_BYTES = 1024 * 1024 * 1024
+/** Smaller bodies never wait for memory. */
+const VALUE = 'v'.repeat(70_000)
 const CONDITION = 'If-None-Match: *\r\n'
 
 /** The limits that a PUT may wait for. Each function uses one up, and returns what frees it. */
 async function limitsOf(cluster: SimulatedCluster) {
   const { keyService, transport } = cluster.node(0).context
-  const enter = jest.spyOn(RequestBudget.prototype, 'enter')
+  const grow = jest.spyOn(BodyBudget.prototype, 'grow')
   await ask(cluster, 'PUT', '/v1/keys/other', { body: 'v' })
-  const bodies = enter.mock.contexts.find((each) => each !== keyService.budget) as RequestBudget
-  enter.mockRestore()
+  const bodyBudget = grow.mock.contexts[0] as BodyBudget
+  grow.mockRestore()
+  const bodies = () => {
+    const bytesMax = 1024 * 1024
+    const held = Array.from({ length: 128 }, () => ({ bytesMax, heldBytes: 0 }))
+    for (const body of held) bodyBudget.grow(body, bytesMax, () => {})
+    return () => {
+      for (const body of held) bodyBudget.release(body)
+    }
+  }
   const useUp = (budget: RequestBudget) => () => {
     expect(budget.take(ALL_BYTES, { goOn() {} })).toBe(true)
     return () => budget.give(ALL_BYTES)
@@ -31,7 +42,7 @@ async function limitsOf(cluster: SimulatedCluster) {
     keyService.values.observe(1024 * 1024)
     return () => share.close()
   }
-  return { bodies: useUp(bodies), changes: useUp(keyService.budget), answers }
+  return { bodies, changes: useUp(keyService.budget), answers }
 }
 
 describe('http: the timeout of a PUT', () => {
@@ -48,7 +59,7 @@ describe('http: the timeout of a PUT', () => {
         const frees = names.map((name) => limits[name]())
         const wire = await WireClient.dial(cluster.simulation, cluster.contactPoints[0]!)
         const first = `PUT /v1/keys/k?timeout=${TIMEOUT_MS}ms HTTP/1.1\r\nHost: localhost\r\n`
-        wire.write(Buffer.from(`${first}${header}Content-Length: 1\r\n\r\nv`))
+        wire.write(Buffer.from(`${first}${header}Content-Length: ${VALUE.length}\r\n\r\n${VALUE}`))
         // Each limit takes an equal part of the time, and the last one stays used up.
         for (const free of frees.slice(0, -1)) {
           await cluster.advance(TIMEOUT_MS / names.length)

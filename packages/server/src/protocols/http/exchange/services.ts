@@ -1,14 +1,17 @@
-import { type ConsistencyCode, ConsistencyLevel, checkSizes } from '@cassiopeia/protocol'
+import {
+  CassioError,
+  type ConsistencyCode,
+  ConsistencyLevel,
+  checkSizes,
+} from '@cassiopeia/protocol'
 import { TimeSlices } from '../../../base/transport/time-slices'
 import { PAGE_BYTES_MAX } from '../../../replication/replica/page-reader'
 import type { NodeContext } from '../../../services/keys/node-context'
-import { RequestBudget } from '../../../services/keys/request-budget'
+import { type Body, BodyBudget } from './body-budget'
 import type { Exchange } from './exchange'
 import { CallerGone } from './http-session'
 import { decodePercent, type Parameter } from './parameters'
 
-/** How long a request's body may wait for memory before it is refused. */
-const WAIT_MS_MAX = 5_000
 const TIMEOUT_MAX_MS = 600_000
 
 export const LEVEL = {
@@ -36,17 +39,16 @@ export interface Received {
 
 /** What the routes share: deadlines, memory for request bodies, and paced reading of lists. */
 export class HttpServices {
-  private readonly bodies: RequestBudget
+  private readonly bodies: BodyBudget
   private readonly slices: TimeSlices
 
   constructor(readonly node: NodeContext) {
     const { timers, time, turnClock } = node.transport
     // Bodies have their own memory budget, separate from the key service's budget for writes. A
     // body holds its memory for as long as its client takes to send it. With a shared budget, a few
-    // slow uploads would stop all writes of the node, including those of Redis clients. A request's
-    // timeout covers the waits for both budgets.
+    // slow uploads would stop all writes of the node, including those of Redis clients.
     const { httpBodies } = node.settings.memory.limits
-    this.bodies = new RequestBudget(httpBodies, timers, () => time.refresh())
+    this.bodies = new BodyBudget(httpBodies)
     node.budgets.meters.add({ httpBodies: () => this.bodies.bytes })
     this.slices = new TimeSlices(timers, time, turnClock, node.transport)
   }
@@ -79,11 +81,10 @@ export class HttpServices {
   }
 
   /**
-   * Reads the whole body. Each part is counted against the budget only when it has arrived, so slow
-   * clients do not block others. A part waits for memory only up to a time limit, because
-   * half-received bodies could otherwise wait for each other forever.
-   * @param timeoutMs The time limit for the request. It begins when the body has arrived, and is
-   * shortened by the time that parts have waited for memory.
+   * Reads the whole body, as fast as the budget for bodies allows.
+   * @param bytesMax At most `BODY_BYTES_MAX`.
+   * @param timeoutMs The time limit for the request, which begins when the body has arrived. Waits
+   * for memory count towards it. They have no limit if the request names none.
    * @throws CassioError CASSIO_OVERLOADED; as `Exchange.body`.
    */
   async receive(
@@ -91,23 +92,38 @@ export class HttpServices {
     bytesMax: number,
     timeoutMs: number | undefined,
   ): Promise<Received> {
-    const { time } = this.node.transport
+    const { time, timers } = this.node.transport
+    const charged: Body = { bytesMax: exchange.bodyBytes ?? bytesMax, heldBytes: 0 }
     let leftMs = this.timeoutOf(timeoutMs)
-    const held: number[] = []
-    try {
-      const body = await exchange.body(bytesMax, async (bytes) => {
-        const sinceMs = time.refresh()
-        await this.bodies.enter(bytes, sinceMs + Math.min(leftMs, WAIT_MS_MAX))
-        held.push(bytes)
-        leftMs -= time.refresh() - sinceMs
+    let bytes = 0
+    let endWait = (_error?: Error) => {}
+    exchange.whenOver(() => {
+      this.bodies.release(charged)
+      endWait(new CallerGone())
+    })
+    const body = await exchange.body(bytesMax, async (partBytes) => {
+      if (exchange.isOver) throw new CallerGone()
+      bytes += partBytes
+      if (this.bodies.grow(charged, bytes, () => endWait())) return
+      const sinceMs = time.refresh()
+      const timer =
+        timeoutMs === undefined
+          ? undefined
+          : timers.after(Math.max(0, leftMs), () => endWait(noMemory()))
+      const error = await new Promise<Error | undefined>((resolve) => {
+        endWait = resolve
       })
-      return { body, deadlineMs: time.refresh() + leftMs }
-    } finally {
-      exchange.whenOver(() => {
-        for (const bytes of held) this.bodies.give(bytes)
-      })
-    }
+      timer?.cancel()
+      if (error !== undefined) throw error
+      if (timer !== undefined) leftMs -= time.refresh() - sinceMs
+    })
+    return { body, deadlineMs: time.refresh() + leftMs }
   }
+}
+
+function noMemory(): CassioError {
+  const message = 'too many bytes of requests are in progress here already'
+  return new CassioError('CASSIO_OVERLOADED', message, { applied: 'none' })
 }
 
 /** Returns the consistency level that a request names, or else its keyspace's default. */

@@ -17,6 +17,7 @@ import { READ_BYTES_MAX, tooManyBytes } from '../../../replication/transactions/
 import type { FoundValue } from '../../../services/keys/key-operation'
 import type { AtomicKeys } from '../../../services/keys/transaction-keys'
 import { checkNotReadOnlyToken } from '../exchange/access'
+import { BODY_BYTES_MAX } from '../exchange/body-budget'
 import type { Exchange } from '../exchange/exchange'
 import { COLLECTION, JSON_FORM, type JsonForm, jsonForm, valueField } from '../exchange/json-forms'
 import { expiryAfter } from '../exchange/parameters'
@@ -24,7 +25,6 @@ import { type Route, route } from '../exchange/route'
 import { type HttpServices, KEYSPACE, LEVEL, levelOf, TIMEOUT } from '../exchange/services'
 import { JSON_LINES } from './list-routes'
 
-const BODY_BYTES_MAX = 32 * 1024 * 1024
 const LINES_MAX = 10_000
 /** The maximum number of lines in an atomic batch. SDK transactions allow as many keys. */
 const ATOMIC_MAX = 1_024

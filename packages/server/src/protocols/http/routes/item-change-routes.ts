@@ -7,13 +7,13 @@ import {
   type ItemReply,
 } from '../../redis/commands/item-commands'
 import type { RespGateway } from '../../redis/resp-gateway'
+import { BODY_BYTES_MAX } from '../exchange/body-budget'
 import { parseObject } from '../exchange/json-body'
 import { jsonForm } from '../exchange/json-forms'
 import { HttpProblem } from '../exchange/problem'
 import { type Route, route } from '../exchange/route'
 import { type HttpServices, KEYSPACE, keyIn, TIMEOUT } from '../exchange/services'
 
-const BODY_BYTES_MAX = 32 * 1024 * 1024
 /** Limits on commands per request and words per command. Bulk loads are faster over RESP. */
 const COMMANDS_MAX = 16
 const WORDS_MAX = 1_024
