@@ -18,6 +18,10 @@ import { FORWARDED_BYTES_MAX } from './resp-gateway'
  *   So one node executes all these operations.
  * - A node outside the keys' home datacenters forwards all changes.
  *
+ * Pops are forwarded only for the second reason, because their elements are lost if the other node
+ * dies before it answers. Across datacenters there is no choice: competing rounds would time out,
+ * which loses elements even in a healthy cluster.
+ *
  * The client must not notice the forwarding. So the other node only changes the keys, and returns
  * all other effects: the replies, the messages that scripts have published, and which keys have
  * changed. If the other node cannot give the result that the client's node would give, it declines
@@ -76,6 +80,8 @@ export interface ForwardedAnswer {
 export const PART_BYTES = 16
 const CHANNELS_MAX = 256
 const PUBLISHES = /publish/i
+const POPS = /^(?:b?(?:[lr]pop|[lz]mpop|zpop(?:min|max))|spop|getdel)$/
+const NO_ACK = 'NOACK'
 const ERROR_MARK = 45
 
 interface CommandsToForward extends Partial<Pick<ForwardedCommands, 'watched' | 'isTransaction'>> {
@@ -98,6 +104,7 @@ export function forward(
 ): Promise<readonly Reply[] | undefined> | undefined {
   const { gateway, version, login, keyspace } = caller
   if (!commands.every((words) => words !== undefined)) return undefined
+  if (commands.some(isPop) && !isFar(caller, keys)) return undefined
   const channels = commands.some(mayPublish) ? gateway.channels.counts(CHANNELS_MAX) : undefined
   const named = [...watched, ...(channels ?? [])].map(([name]) => name)
   const bytes = forwardedBytes(commands.flat()) + forwardedBytes(named)
@@ -134,6 +141,22 @@ export function forward(
 
 export function forwardedBytes(parts: readonly Buffer[]): number {
   return parts.reduce((sum, { length }) => sum + length + PART_BYTES, 0)
+}
+
+/** Whether the Paxos rounds of this node for these keys would cross datacenters. */
+function isFar({ gateway }: Caller, keys: readonly Buffer[]): boolean {
+  const home = gateway.node.coordinator.shared.serial?.home
+  return home !== undefined && (home.leaderFor(keys) !== undefined || home.isAnyAway({ keys }))
+}
+
+/** Whether a command removes something that only its reply holds afterwards. */
+function isPop([name, ...args]: Words): boolean {
+  const text = name!.toString('latin1')
+  return POPS.test(text) || (text === 'xreadgroup' && args.some(isNoAck))
+}
+
+function isNoAck(word: Buffer): boolean {
+  return word.length === NO_ACK.length && word.toString('latin1').toUpperCase() === NO_ACK
 }
 
 /** Guesses whether a script publishes. A miss only costs time: the other node declines. */

@@ -1,9 +1,20 @@
 import type { Timers } from '@cassiopeia/env'
 import { invariant, KeyMap } from '@cassiopeia/protocol'
 
+/** What a blocked command competes for with the other commands of this node. */
+export interface Demand {
+  /** Commands compete if they wait for the same key, and have the same `line`. */
+  readonly line: string
+  /** The most elements that the command takes. */
+  readonly count: number
+}
+
 /**
  * Wakes blocked commands, such as BLPOP, when one of their keys changes through this node. To find
  * changes made through other nodes, the commands read again from time to time.
+ *
+ * The command that has waited longest is served first: a command takes elements only if enough
+ * remain for all older ones. So the pops of many workers still share one Paxos round.
  */
 export class KeyWaiters {
   /** How many clients have a blocked command, including commands that are rereading keys. */
@@ -28,11 +39,54 @@ export class KeyWaiters {
    * Registers a waiter. Call this before first reading the keys, so that a change during the read
    * is not missed. Call `remove` when the command ends.
    */
-  add(keys: readonly Buffer[]): KeyWaiter {
+  add(keys: readonly Buffer[], demand?: Demand): KeyWaiter {
     const names = keys.map((key) => key.toString('latin1'))
-    const waiter = new KeyWaiter(names, this.timers)
+    const waiter = new KeyWaiter(names, demand, this.timers)
     for (const name of names) this.byKey.set(name, (this.byKey.get(name) ?? new Set()).add(waiter))
     return waiter
+  }
+
+  /**
+   * Whether a command may take from a key. If not, the commands that go first are woken, since they
+   * may not have noticed the elements yet.
+   * @param available How many elements the key has.
+   */
+  mayTake(waiter: KeyWaiter, key: Buffer, available: number): boolean {
+    const { line, count } = waiter.demand!
+    const older: KeyWaiter[] = []
+    let left = available
+    for (const other of this.byKey.get(key.toString('latin1')) ?? []) {
+      if (other === waiter) break
+      if (other.isServed || other.demand?.line !== line) continue
+      older.push(other)
+      left -= other.demand.count
+      if (left >= count) continue
+      for (const each of older) each.wake()
+      waiter.hasYielded = true
+      return false
+    }
+    return true
+  }
+
+  /** Whether an older command that is not served yet competes for this one's first key. */
+  hasOlder(waiter: KeyWaiter): boolean {
+    for (const other of this.byKey.get(waiter.names[0]!) ?? []) {
+      if (other === waiter) break
+      if (!other.isServed && other.demand?.line === waiter.demand!.line) return true
+    }
+    return false
+  }
+
+  /** Wakes the next command that has yielded, for each key of a command that needs no more. */
+  passTurn({ names, demand }: KeyWaiter): void {
+    for (const name of demand === undefined ? [] : names) {
+      for (const other of this.byKey.get(name) ?? []) {
+        if (!other.hasYielded || other.hasTurn || other.demand!.line !== demand!.line) continue
+        other.hasTurn = true
+        other.wake()
+        break
+      }
+    }
   }
 
   remove(waiter: KeyWaiter): void {
@@ -42,17 +96,31 @@ export class KeyWaiters {
       waiting?.delete(waiter)
       if (waiting?.size === 0) this.byKey.delete(name)
     }
+    this.passTurn(waiter)
   }
 }
 
 export class KeyWaiter {
+  /** The command's read of a stream is under way, so later commands need not wait for it. */
+  isServed = false
+  /** The latest attempt has left elements to older commands. */
+  hasYielded = false
+  /** `passTurn` has woken the command, so its next call wakes another one. */
+  hasTurn = false
   private hasChanged = false
   private endWait: (() => void) | undefined
 
   constructor(
     readonly names: readonly string[],
+    readonly demand: Demand | undefined,
     private readonly timers: Timers,
   ) {}
+
+  /** Call it before each attempt. */
+  beginAttempt(): void {
+    this.hasYielded = false
+    this.hasTurn = false
+  }
 
   wake(): void {
     this.hasChanged = true

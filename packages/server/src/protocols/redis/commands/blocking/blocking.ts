@@ -1,10 +1,12 @@
-import { refusal } from '@cassiopeia/protocol'
+import { type ConsistencyCode, collectionSizeOf, HEADER_KIND, refusal } from '@cassiopeia/protocol'
+import { sizeOfSmall } from '../../../../services/keys/items-call'
 import type { FoundValue } from '../../../../services/keys/key-operation'
 import { argument, KEY, many } from '../../arguments/command-arguments'
 import { parseScore } from '../../arguments/data-arguments'
 import type { CommandSpec, MultiKeyOperation } from '../../command'
 import type { Forwarder, Words } from '../../forwarding'
 import { typeOf } from '../../key-command'
+import type { Demand, KeyWaiter } from '../../key-waiters'
 import { countedKeys } from '../../multi-key-command'
 import type { Reply } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
@@ -159,9 +161,9 @@ function taking(
       return popFirst(request)
     },
     run: (session, args) => {
-      const { keys, pop, timeout, argsFor } = read(args)
+      const { keys, pop, count = 1, timeout, argsFor } = read(args)
       const wordsFor = (some: Words) => [Buffer.from(name), ...argsFor(some)]
-      return waitFor(session, group, keys, timeout, (attempt) =>
+      return waitFor(session, { line: TYPES[group], count }, keys, timeout, (attempt) =>
         takeFrom(session, { ...pop, wordsFor }, attempt),
       )
     },
@@ -192,9 +194,11 @@ function moving(
     run: (session, given) => {
       const move = moveOf(given)
       const keys = given.slice(0, 2)
-      return waitFor(session, 'list', keys.slice(0, 1), given.at(-1)!, async (attempt) => {
+      const demand = { line: TYPES.list, count: 1 }
+      return waitFor(session, demand, keys.slice(0, 1), given.at(-1)!, async (attempt) => {
         // A disconnect during the move loses nothing: the element is in the other list.
-        const moveUnlessGone: MultiKeyOperation = (at) => (attempt.isGone() ? null : move(at))
+        const moveUnlessGone: MultiKeyOperation = (at) =>
+          attempt.isGone() || !attempt.mayUse(keys[0]!, at.find(keys[0]!)) ? null : move(at)
         const { gateway, level } = session
         const pass = attemptForwarder(session, attempt, () => [[Buffer.from(name), ...given]])
         const elsewhere: Forwarder = (...call) => pass(...call)?.then(([element]) => element)
@@ -215,27 +219,37 @@ function moveOf(args: readonly Buffer[]): MultiKeyOperation {
 /**
  * Tries to pop from the first key that is not empty, until that succeeds or the timeout passes.
  * Within EXEC it tries only once.
+ * @param demand Its `line` is the name of the type that the command takes from.
  * @param take Resolves to undefined if another client was faster.
  */
 async function waitFor(
   session: RespSession,
-  group: 'list' | 'sorted-set',
+  demand: Demand,
   keys: readonly Buffer[],
   timeout: Buffer,
   take: (attempt: Attempt) => Promise<Reply>,
 ): Promise<Reply> {
-  return waitUntil(session, keys, parseTimeoutMs(timeout), async (attempt, level) => {
+  const { waiters } = session.gateway
+  const find = async (attempt: number, level: ConsistencyCode, waiter: KeyWaiter) => {
     const isGone = () => session.closed || (attempt > 0 && session.isInputEnded)
-    // A key of the wrong type is an error on the first attempt, and counts as empty later.
-    const isThere = (found: FoundValue | undefined) =>
-      found !== undefined && (attempt === 0 || typeOf(found) === TYPES[group])
-    for (let i = 0; i < keys.length; i += 1) {
-      if (!(await seemsToHold(session, keys[i]!, level, isThere))) continue
-      const reply = await take({ keys: keys.slice(0, i + 1), isThere, isGone })
+    const mayUse = (key: Buffer, found: FoundValue | undefined) => {
+      if (found === undefined) return false
+      // A key of the wrong type is an error on the first attempt, and counts as empty later.
+      if (typeOf(found) !== demand.line) return attempt === 0
+      return session.executing !== undefined || waiters.mayTake(waiter, key, lengthOf(found))
+    }
+    for (const [i, key] of keys.entries()) {
+      if (!(await seemsToHold(session, key, level, (found) => mayUse(key, found)))) continue
+      const reply = await take({ keys: keys.slice(0, i + 1), mayUse, isGone })
       if (reply !== undefined) return reply
     }
     return undefined
-  })
+  }
+  return waitUntil(session, keys, parseTimeoutMs(timeout), find, demand)
+}
+
+function lengthOf({ kind, bytes }: FoundValue): number {
+  return (kind === HEADER_KIND ? collectionSizeOf(bytes) : sizeOfSmall(bytes)).count
 }
 
 /** Parses a timeout in seconds. 0 means no timeout. */

@@ -31,6 +31,8 @@ export interface PopOperation {
 export interface PopRequest {
   readonly keys: readonly Buffer[]
   readonly pop: PopOperation
+  /** The most items that `pop` takes. The default is 1. */
+  readonly count?: number
 }
 
 export const FIRST_ELEMENT: PopOperation = elementsAt('left')
@@ -85,7 +87,7 @@ export function parsePopRequest(
   if (options.length === 1) throw syntaxError()
   const count = limit === undefined ? 1 : parsePositive(limit, 'count should be greater than 0')
   if (options.length > 2) throw syntaxError()
-  return { keys: args.slice(0, keyCount), pop: fromSide(count) }
+  return { keys: args.slice(0, keyCount), pop: fromSide(count), count }
 }
 
 /** Returns an operation that pops from the first key that is not empty, without waiting. */

@@ -21,8 +21,8 @@ const PEXPIRETIME = Buffer.from('pexpiretime')
 export interface Attempt {
   /** That key is the last one. The others precede it in the command, and have seemed empty. */
   readonly keys: readonly Buffer[]
-  /** Whether the command may use a value. */
-  readonly isThere: (found: FoundValue | undefined) => boolean
+  /** Whether the command may use a key's value. */
+  readonly mayUse: (key: Buffer, found: FoundValue | undefined) => boolean
   readonly isGone: () => boolean
 }
 
@@ -71,12 +71,12 @@ function popAtomically(
     gateway: { keyService },
     level,
   } = session
-  const { keys, isThere, isGone } = attempt
+  const { keys, mayUse, isGone } = attempt
   const elsewhere = popForwarder(session, pop, attempt)
   const popping =
     (key: Buffer): KeyOperation<Popped | undefined> =>
     (found) => {
-      if (isGone() || !isThere(found)) return { reply: undefined }
+      if (isGone() || !mayUse(key, found)) return { reply: undefined }
       const effect = pop.take()(found)
       const taken = effect.reply as readonly Reply[] | null
       const reply = taken === null ? undefined : { key, taken, expiryMs: found!.expiryMs }

@@ -2,6 +2,7 @@
 import { type ConsistencyCode, ConsistencyLevel, isLocalLevel } from '@cassiopeia/protocol'
 import { INPUT_FREE_BYTES } from '../../../../base/transport/input-budget'
 import type { FoundValue } from '../../../../services/keys/key-operation'
+import type { Demand, KeyWaiter } from '../../key-waiters'
 import { NO_ARRAY, type Reply } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
 
@@ -11,6 +12,11 @@ const POLL_EVERY_MS = 50
 const QUORUM_POLL_EVERY = 8
 /** The memory overhead of each awaited key, besides its name, which is stored twice. */
 const KEY_BYTES = 512
+/**
+ * A command that has yielded outlasts its timeout by at most this much. The older commands may
+ * take from other keys, and it must not then report that its key is empty.
+ */
+const OVERTIME_MS_MAX = 500
 
 /**
  * Whether a key seems to have something for a waiting command. A yes from the nearest replica is
@@ -42,22 +48,24 @@ function nearestLevel({ level }: RespSession): ConsistencyCode {
  * @param find Gets the consistency level to read at. Most polls ask only the nearest replica. The
  * first poll uses the client's level. So does a poll after a change, because the nearest replica
  * may not have the change yet.
+ * @param demand Absent if the command takes nothing away from others.
  */
 export async function waitUntil(
   session: RespSession,
   keys: readonly Buffer[],
   timeoutMs: number,
-  find: (attempt: number, level: ConsistencyCode) => Promise<Reply>,
+  find: (attempt: number, level: ConsistencyCode, waiter: KeyWaiter) => Promise<Reply>,
+  demand?: Demand,
 ): Promise<Reply> {
   const { node, waiters } = session.gateway
   const untilMs = node.nowMs() + timeoutMs
   // A blocking command is its connection's only request, so `order.bytes` is its size.
   const bytes = session.executing ? 0 : 2 * session.writer.order.bytes + keys.length * KEY_BYTES
   session.account.take(bytes, 'wait for fewer keys')
-  const waiter = waiters.add(keys)
+  const waiter = waiters.add(keys, demand)
   let checked = session.login.permissions
   try {
-    const first = await find(0, session.level)
+    const first = await find(0, session.level, waiter)
     if (first !== undefined || session.executing) return first ?? NO_ARRAY
     session.isBlocked = true
     waiters.clients += 1
@@ -67,7 +75,9 @@ export async function waitUntil(
       // No attempt is in progress here, so the client can rely on nothing having been taken.
       const { tlsRefusal } = session
       if (tlsRefusal !== undefined) throw tlsRefusal
-      const leftMs = untilMs - session.gateway.time.refresh()
+      waiter.isServed = false
+      const overtimeMs = waiter.hasYielded ? OVERTIME_MS_MAX : 0
+      const leftMs = untilMs + overtimeMs - session.gateway.time.refresh()
       if (session.isInputEnded || leftMs <= 0) break
       // A stopping node disconnects, as Redis does. The client then waits on another node.
       if (node.isStopping) session.drop()
@@ -77,7 +87,8 @@ export async function waitUntil(
       checked = session.login.permissions
       const asksQuorum = hasChanged || attempt % QUORUM_POLL_EVERY === 0
       const level = asksQuorum ? session.level : nearestLevel(session)
-      const reply = session.isInputEnded ? undefined : await find(attempt, level)
+      waiter.beginAttempt()
+      const reply = session.isInputEnded ? undefined : await find(attempt, level, waiter)
       if (reply !== undefined) return reply
     }
     return NO_ARRAY

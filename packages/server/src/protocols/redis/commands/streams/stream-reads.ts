@@ -38,6 +38,7 @@ import type { CommandSpec, MultiKeyOperation } from '../../command'
 import { changeKey, type Forwarder, forwarderFor } from '../../forwarding'
 import { forEach, ReplySizeLimit } from '../../key-batch'
 import { typeOf } from '../../key-command'
+import type { Demand, KeyWaiter } from '../../key-waiters'
 import { isLong } from '../../protocol/long-reply'
 import {
   Encoded,
@@ -155,12 +156,25 @@ const XREADGROUP: CommandSpec = {
   multiKey: (session, args) => deliverOperation(session, parseRequest(args, true), 0),
   run: (session, args) => {
     const request = parseRequest(args, true)
-    const find = async (attempt: number, level: ConsistencyCode): Promise<Reply> => {
-      if (attempt > 0 && !(await mayHaveMore(session, request, level))) return undefined
+    const { waiters } = session.gateway
+    const demand = session.executing ? undefined : demandOf(request)
+    const find: Find = async (attempt, level, waiter) => {
+      const isBehind = () => waiter?.demand !== undefined && waiters.hasOlder(waiter)
+      if (attempt > 0 || isBehind()) {
+        const hasMore = await mayHaveMore(session, request, level)
+        // The number of new entries is unknown, so consumers only begin their reads in order.
+        if (hasMore && isBehind() && !waiters.mayTake(waiter!, request.keys[0]!, 1))
+          return undefined
+        if (!hasMore && attempt > 0) return undefined
+      }
+      if (waiter !== undefined) {
+        waiter.isServed = true
+        waiters.passTurn(waiter)
+      }
       const reply = await deliver(session, request, attempt, args)
       return isNoArray(reply) ? undefined : reply
     }
-    return findOrBlock(session, request.keys, request.blockMs, find)
+    return findOrBlock(session, request.keys, request.blockMs, find, demand)
   },
 }
 
@@ -186,14 +200,23 @@ function orderOfFirstReads(ids: readonly Buffer[]): readonly number[] {
   return [...all.filter((i) => !is(ids[i]!, '$')), ...all.filter((i) => is(ids[i]!, '$'))]
 }
 
+/** Consumers of one group compete if they wait for new entries of the same streams. */
+function demandOf({ group, keys, ids, blockMs }: GroupRequest): Demand | undefined {
+  if (blockMs === undefined || !ids.every((id) => is(id, '>'))) return undefined
+  return { line: JSON.stringify([group, ...keys].map((name) => name.toString('latin1'))), count: 1 }
+}
+
+type Find = (attempt: number, level: ConsistencyCode, waiter?: KeyWaiter) => Promise<Reply>
+
 function findOrBlock(
   session: RespSession,
   keys: readonly Buffer[],
   blockMs: number | undefined,
-  find: (attempt: number, level: ConsistencyCode) => Promise<Reply>,
+  find: Find,
+  demand?: Demand,
 ): Promise<Reply> {
   if (blockMs === undefined) return find(0, session.level).then((reply) => reply ?? NO_ARRAY)
-  return waitUntil(session, keys, blockMs === 0 ? Number.POSITIVE_INFINITY : blockMs, find)
+  return waitUntil(session, keys, blockMs === 0 ? Number.POSITIVE_INFINITY : blockMs, find, demand)
 }
 
 function answer(found: readonly Found[], version: RespVersion): Reply {
