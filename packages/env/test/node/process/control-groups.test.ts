@@ -26,16 +26,19 @@ test.each([
     GIB,
     'container',
   ],
-  ...[NO_LIMIT_1, GIB].map((own) => [
-    `version 1, a limit on a hidden parent, and ${Number(own)} on the container`,
-    '4:memory:/task/abc\n',
-    {
-      'memory/memory.limit_in_bytes': own,
-      'memory/memory.stat': `rss 4096\nhierarchical_memory_limit ${GIB}\ntotal_rss 4096\n`,
-    },
-    GIB,
-    own === GIB ? 'container' : 'machine',
-  ] as const),
+  ...[NO_LIMIT_1, GIB].map(
+    (own) =>
+      [
+        `version 1, a limit on a hidden parent, and ${Number(own)} on the container`,
+        '4:memory:/task/abc\n',
+        {
+          'memory/memory.limit_in_bytes': own,
+          'memory/memory.stat': `rss 4096\nhierarchical_memory_limit ${GIB}\ntotal_rss 4096\n`,
+        },
+        GIB,
+        own === GIB ? 'container' : 'machine',
+      ] as const,
+  ),
   [
     'version 1 without a limit',
     '4:memory:/a\n',
