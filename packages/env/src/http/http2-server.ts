@@ -3,7 +3,7 @@ import type { Connection } from '../ports/network'
 import type { Timers } from '../ports/timers'
 import { TurnQuota } from '../turn-quota'
 import { HttpStream } from './http-server'
-import { Http2Backlog, type SpareMemory } from './http2-backlog'
+import { FREE_BYTES, Http2Backlog, type SpareMemory } from './http2-backlog'
 import { Http2StreamConnection } from './http2-stream'
 
 export interface Http2ServerOptions {
@@ -74,7 +74,11 @@ export class Http2Server {
     })
     this.server.emit('connection', bytes)
     session!.setLocalWindowSize(2 * WINDOW_BYTES)
-    const backlog = new Http2Backlog(this.spare, (isBlocked) => bytes.block(isBlocked))
+    const narrow = (isNarrow: boolean) => {
+      if (session!.destroyed) return
+      session!.settings({ initialWindowSize: isNarrow ? FREE_BYTES : WINDOW_BYTES })
+    }
+    const backlog = new Http2Backlog(this.spare, (isBlocked) => bytes.block(isBlocked), narrow)
     session!.on('stream', (stream, headers) => {
       // Errors need no handling here, because a 'close' event follows each one.
       stream.on('error', () => {})

@@ -1,3 +1,4 @@
+import { Http2StreamConnection, type Timer } from '@cassiopeia/env'
 import {
   CassioError,
   type ConsistencyCode,
@@ -12,6 +13,11 @@ import type { Exchange } from './exchange'
 import { CallerGone } from './http-session'
 import { decodePercent, type Parameter } from './parameters'
 
+/**
+ * A waiting body of HTTP/2 is refused if no body has advanced for this long. Its unread bytes may
+ * have paused the connection of a body that it waits for: see `Http2Backlog`.
+ */
+const STANDSTILL_MS = 5_000
 const TIMEOUT_MAX_MS = 600_000
 
 export const LEVEL = {
@@ -106,16 +112,20 @@ export class HttpServices {
       bytes += partBytes
       if (this.bodies.grow(charged, bytes, () => endWait())) return
       const sinceMs = time.refresh()
-      const timer =
-        timeoutMs === undefined
-          ? undefined
-          : timers.after(Math.max(0, leftMs), () => endWait(noMemory()))
+      const refuse = () => endWait(noMemory())
+      let timer: Timer | undefined
+      const watch = ({ changes } = this.bodies) => {
+        const check = () => (this.bodies.changes > changes ? watch() : refuse())
+        timer = timers.after(STANDSTILL_MS, check)
+      }
+      if (timeoutMs !== undefined) timer = timers.after(Math.max(0, leftMs), refuse)
+      else if (exchange.session.connection instanceof Http2StreamConnection) watch()
       const error = await new Promise<Error | undefined>((resolve) => {
         endWait = resolve
       })
       timer?.cancel()
       if (error !== undefined) throw error
-      if (timer !== undefined) leftMs -= time.refresh() - sinceMs
+      if (timeoutMs !== undefined) leftMs -= time.refresh() - sinceMs
     })
     return { body, deadlineMs: time.refresh() + leftMs }
   }
