@@ -87,6 +87,8 @@ describe('fan-out', () => {
 
       const numbers = Array.from({ length: 41 }, (_, i) => i)
       for (const i of numbers) {
+        // An orderly stop, since a kill would disconnect the subscriber.
+        if (i === 1) await cluster.run(cluster.node(4).close())
         if (i === 1) await cluster.run(cluster.restart(4, free))
         await cluster.run(client.set('k', i))
         expect(await cluster.run(publisher.ask('PUBLISH', 'news', i))).toBe(1)

@@ -127,16 +127,21 @@ export function forward(
   }
   const params = login.isUnchecked ? withoutLogin : { ...withoutLogin, login: login.forwarded() }
   const homeRequest = { keys, keyspaceId: keyspace?.id, level, deadlineMs }
-  return gateway.forwarder
-    .runOnce({ method: 'resp', params, homeRequest, bytes })
-    ?.then((given) => {
+  return gateway.forwarder.runOnce({ method: 'resp', params, homeRequest, bytes })?.then(
+    (given) => {
       const { replies, messages, changed } = parseAnswer(given, commands.length)
       for (const key of changed) gateway.waiters.wake(key)
       for (const [channel, message] of messages) void gateway.publish(channel, message)
       return replies?.map((reply) =>
         Buffer.isBuffer(reply) ? new Encoded(reply) : new ReplyError(...reply),
       )
-    })
+    },
+    (error: unknown) => {
+      const isLost = !(error instanceof NotForwarded) && commands.some(mayPublish)
+      if (isLost) gateway.remoteSubscribers.onMessagesLost()
+      throw error
+    },
+  )
 }
 
 export function forwardedBytes(parts: readonly Buffer[]): number {

@@ -33,6 +33,7 @@ import type { RequestLimits } from './protocol/request-reader'
 import type { AnnouncementPorts } from './pubsub/announcer'
 import { Channels, type Subscriber } from './pubsub/channels'
 import { KeyspaceEvents } from './pubsub/keyspace-events'
+import { disconnectSubscribers } from './pubsub/missed-messages'
 import { RemoteSubscribers } from './pubsub/remote-subscribers'
 import { UnreadMessages } from './pubsub/unread-messages'
 import { Settings } from './settings'
@@ -205,13 +206,23 @@ export class RespGateway {
     const { messages, scripts } = node.settings.memory.limits
     this.unreadMessages = new UnreadMessages(messages)
     const { featureLevelMax } = node.settings
-    this.remoteSubscribers = new RemoteSubscribers(this.channels, featureLevelMax, ports)
+    this.remoteSubscribers = new RemoteSubscribers(
+      this.channels,
+      featureLevelMax,
+      ports,
+      timers,
+      () =>
+        disconnectSubscribers(
+          [...this.sessions].filter((each) => !this.remoteSubscribers.unconfirmed.has(each)),
+        ),
+    )
     this.keyspaceEvents = new KeyspaceEvents(
       (channel, message) => this.channels.publish(channel, message),
       node,
       timers,
       repeatedLines,
       () => this.settings.events,
+      () => disconnectSubscribers(this.sessions, this.channels),
     )
     const { operations } = node.settings.memory.limits
     this.largeTransactions = new RequestBudget(operations / 4, timers, () => time.refresh())
@@ -219,6 +230,7 @@ export class RespGateway {
     this.scriptRunner = new ScriptRunner(() => time.refresh(), { memoryBytesMax: scripts })
     this.keyService = node.keyService
     this.keyService.onChanged = (key) => this.waiters.wake(key)
+    this.keyService.onMessagesLost = () => this.remoteSubscribers.onMessagesLost()
     this.keyService.onPublished = (channel, message) => void this.publish(channel, message)
     const { valueBytesMax, connectionBytesMax } = node.settings
     this.limits = {

@@ -176,6 +176,8 @@ export class KeyService {
   onChanged: (key: Buffer) => void = () => {}
   /** Called with each message that a transaction has published. */
   onPublished: (channel: Buffer, message: Buffer) => void = () => {}
+  /** Called when a transaction with messages has an unknown outcome, so they are not sent. */
+  onMessagesLost: () => void = () => {}
   readonly forms: CollectionForms
   readonly stagedPage: PageLimits
   private readonly valueBytesMax: number
@@ -628,9 +630,15 @@ export class KeyService {
     const undeclared = this.undeclaredKeys(known, options)
     const given = { ...options, deadlineMs, elsewhere: forward, changedBy, undeclared }
     const run = () => this.runTransaction(program, known, given)
-    const reply = await this.values.hold(() =>
-      times.watch(Verb.transaction, SERIAL, known.length === 1 ? known[0] : undefined, run),
-    )
+    const reply = await this.values
+      .hold(() =>
+        times.watch(Verb.transaction, SERIAL, known.length === 1 ? known[0] : undefined, run),
+      )
+      .catch((error: unknown) => {
+        const isUnknown = error instanceof CassioError && error.applied === 'unknown'
+        if (isUnknown && (last?.messages.length ?? 0) > 0) this.onMessagesLost()
+        throw error
+      })
     // Without `last`, another node has carried out the transaction, and any key may have changed.
     for (const key of last?.changed.values() ?? known) this.onChanged(key)
     for (const [channel, message] of last?.messages ?? []) this.onPublished(channel, message)

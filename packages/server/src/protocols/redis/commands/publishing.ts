@@ -122,7 +122,7 @@ function subscribing(
       const counts = channels.subscribe(session, kind, names)
       const replies = new MultipleReplies(names.map((each, i) => new Push([name, each, counts[i]])))
       // The reply waits until the subscriber can no longer miss a message or a key change.
-      const announced = isFirst ? remoteSubscribers.announce() : undefined
+      const announced = isFirst ? remoteSubscribers.announce(session) : undefined
       const aboutKeys = names.filter((each) => channels.isAboutKeys(each.toString('latin1')))
       const isAboutKeys = aboutKeys.length > 0
       if (announced === undefined && !isAboutKeys) return replies

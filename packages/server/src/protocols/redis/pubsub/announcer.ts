@@ -153,8 +153,7 @@ export class Announcer {
 
   private isPortClosed(peer: PeerLink | undefined): boolean {
     const error = peer?.lastError
-    if (error === undefined || this.outdated.has(error)) return false
-    return (error.cause as NodeJS.ErrnoException | undefined)?.code === 'ECONNREFUSED'
+    return isRefused(error) && !this.outdated.has(error!)
   }
 
   /** @param through The seat (index in the cluster map) of a member that is to relay the call. */
@@ -222,6 +221,11 @@ export class Announcer {
     this.wait.resolve()
     this.wait = undefined
   }
+}
+
+/** Whether an attempt to connect has found the port closed, so the process is gone. */
+export function isRefused(error: CassioError | undefined): boolean {
+  return (error?.cause as NodeJS.ErrnoException | undefined)?.code === 'ECONNREFUSED'
 }
 
 export function hasAnnouncements(view: ClusterView | undefined): view is ClusterView {

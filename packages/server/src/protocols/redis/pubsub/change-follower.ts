@@ -7,6 +7,8 @@ export interface ChangeFollowerPorts {
   /** Opens a watch on all keys of one keyspace. */
   open(): Promise<Watcher>
   announce(event: WatchEvent): void
+  /** Called when changes may go unreported. */
+  onGap(): void
   readonly timers: Timers
   readonly repeatedLines: RepeatedLines
 }
@@ -53,22 +55,24 @@ export class ChangeFollower {
   }
 
   private follow(watcher: Watcher): void {
-    const { announce, repeatedLines, timers } = this.ports
+    const { announce, onGap, repeatedLines, timers } = this.ports
     this.watcher = watcher
     watcher.whenReady(() => {
       if (this.closed) return
       try {
-        for (const event of watcher.take().events) announce(event)
+        for (const event of watcher.take().events) {
+          if (event.type === 'gap') onGap()
+          else announce(event)
+        }
         // Delivering a message may have disconnected the last subscriber, and closed this follower.
         if (!this.closed) this.follow(watcher)
       } catch (error) {
-        // Changes during the interruption are not reported. Redis does not guarantee the delivery
-        // of messages either.
         const reason = (error as Error).message
         repeatedLines.warn('keyspace notifications are interrupted', { reason })
         this.watcher = undefined
         this.beginning = undefined
         timers.after(RETRY_MS, () => this.keepTrying())
+        onGap()
       }
     })
   }

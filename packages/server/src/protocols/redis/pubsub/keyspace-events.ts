@@ -85,6 +85,8 @@ export class KeyspaceEvents {
     private readonly repeatedLines: RepeatedLines,
     /** Returns the value of `notify-keyspace-events`, which selects the changes to report. */
     private readonly wanted: () => string = () => ALL_EVENTS,
+    /** Called when changes may go unreported. */
+    private readonly onGap: () => void = () => {},
   ) {}
 
   /**
@@ -121,7 +123,7 @@ export class KeyspaceEvents {
 
   /** Opens and closes followers to match `numbers`. Returns the new followers. */
   private adjustFollowers(): readonly ChangeFollower[] {
-    const { followers, numbers, node, timers, repeatedLines } = this
+    const { followers, numbers, node, timers, repeatedLines, onGap } = this
     const asked = node.keyspace
       .all()
       .filter(({ number }) => numbers.has(number) || numbers.has(ANY_KEYSPACE))
@@ -136,7 +138,7 @@ export class KeyspaceEvents {
       const open = () =>
         node.watches.open({ prefix }, { level: watchLevelFor(keyspace.level), needsValues: false })
       const announce = (event: WatchEvent) => this.announce(event)
-      const follower = new ChangeFollower({ open, announce, timers, repeatedLines })
+      const follower = new ChangeFollower({ open, announce, onGap, timers, repeatedLines })
       followers.set(id, follower)
       return follower
     })

@@ -1,5 +1,7 @@
+import type { Timers } from '@cassiopeia/env'
 import {
   announcedLevel,
+  CassioError,
   type ControlMethod,
   FeatureLevel,
   type Hello,
@@ -14,6 +16,7 @@ import {
   parseSubscribed,
 } from './announcer'
 import type { Channels, Subscribers } from './channels'
+import { MessageGaps, type MessageNumber } from './message-gaps'
 import { QuietNodes } from './quiet-nodes'
 
 /** This answer to 'publish' means: "I have no subscribers, and will announce the first one". */
@@ -21,20 +24,31 @@ const NO_SUBSCRIBERS = 'none'
 
 /**
  * Carries published messages between this node and the other nodes. `announcer.ts` explains how
- * nodes without subscribers are skipped.
+ * nodes without subscribers are skipped, and `message-gaps.ts` how lost messages are detected.
  */
 export class RemoteSubscribers {
+  /** The clients whose first subscription is not confirmed, so they have missed nothing. */
+  readonly unconfirmed = new WeakSet<object>()
   private readonly announcer: Announcer
   private readonly quiet: QuietNodes
+  private readonly gaps: MessageGaps
+  /** How many messages were meant for each member, by its id. */
+  private readonly numbers = new Map<string, number>()
   /** For each peer that owes an answer: when it was first called after its last answer. */
   private readonly owedSinceMs = new WeakMap<PeerLink, number>()
 
-  /** @param ownLevelMax The highest feature level that this node supports. */
+  /**
+   * @param ownLevelMax The highest feature level that this node supports.
+   * @param onGap Called when this node's subscribers may have missed a message.
+   */
   constructor(
     private readonly channels: Pick<Channels, 'publish' | 'isEmpty'>,
     private readonly ownLevelMax: number,
     private readonly ports: AnnouncementPorts,
+    timers: Timers,
+    private readonly onGap: () => void,
   ) {
+    this.gaps = new MessageGaps(onGap, ports, timers)
     this.announcer = new Announcer(() => !channels.isEmpty, ports)
     this.quiet = new QuietNodes(ports)
   }
@@ -44,21 +58,46 @@ export class RemoteSubscribers {
    * @returns how many clients have received the message, on the nodes that answer in time.
    */
   async publish(channel: Buffer, message: Buffer, isLocal = false): Promise<number> {
-    const counts = await this.ask('publish', { channel, message }, isLocal)
+    const paramsFor = (nodeId: string) => ({ channel, message, number: this.numbers.get(nodeId) })
+    const counts = await this.ask('publish', paramsFor, this.countMessage(), isLocal)
     return counts.reduce<number>((sum, count) => sum + Number(count), 0)
   }
 
   /** Returns the subscriptions of the other nodes that have some, and answer in time. */
   subscribersOf(names: readonly Buffer[], isListing: boolean): Promise<readonly Subscribers[]> {
-    return this.ask('subscribers', { names, isListing }) as Promise<readonly Subscribers[]>
+    const answers = this.ask('subscribers', () => ({ names, isListing }), this.quiet.current())
+    return answers as Promise<readonly Subscribers[]>
   }
 
-  announce(): Promise<void> | undefined {
-    return this.announcer.announce()
+  /** Call it when a script may have been applied, but its messages are unknown. */
+  onMessagesLost(): void {
+    this.countMessage()
+    this.markAll(false)
+    this.onGap()
   }
 
-  /** Serves the call 'publish'. */
-  onPublished(from: string, channel: Buffer, message: Buffer): number | typeof NO_SUBSCRIBERS {
+  /** Call it at a client's first subscription. @returns what the confirmation must wait for. */
+  announce(client: object): Promise<void> | undefined {
+    this.unconfirmed.add(client)
+    const confirm = () => {
+      this.gaps.reportDead()
+      this.unconfirmed.delete(client)
+    }
+    const announced = this.announcer.announce()?.then(confirm)
+    if (announced === undefined) confirm()
+    return announced
+  }
+
+  /** Serves the call 'publish', which has a message or only a mark. @throws CassioError. */
+  onPublished(from: string, params: unknown): number | typeof NO_SUBSCRIBERS {
+    const given = (params ?? {}) as MessageNumber & { channel?: unknown; message?: unknown }
+    const { channel, message } = given
+    const hasMessage = Buffer.isBuffer(channel) && Buffer.isBuffer(message)
+    if (!hasMessage && given.number === undefined) {
+      throw new CassioError('CASSIO_INVALID', 'there is nothing to publish')
+    }
+    this.gaps.onCall(from, given, hasMessage)
+    if (!hasMessage) return 0
     const isPromised = hasAnnouncements(this.ports.view()) && this.announcer.promise(from)
     return isPromised ? NO_SUBSCRIBERS : this.channels.publish(channel, message)
   }
@@ -73,19 +112,25 @@ export class RemoteSubscribers {
 
   /** Returns the promise to announce the first subscriber, if any, for the handshake's WELCOME. */
   welcome(hello: Hello): Pick<Welcome, 'hasNoSubscribers'> {
+    if (hello.role === 'peer') this.gaps.onHandshake(hello.nodeId!, hello.generation!)
     const level = Math.min(this.ownLevelMax, announcedLevel(hello))
     if (hello.role !== 'peer' || level < FeatureLevel.announcedSubscribers) return {}
     return this.announcer.promise(hello.nodeId!) ? { hasNoSubscribers: true } : {}
   }
 
-  onPeerFound(peer: PeerLink, { nodeId, hasNoSubscribers }: Welcome): void {
+  onPeerFound(peer: PeerLink, { nodeId, generation, hasNoSubscribers }: Welcome): void {
+    this.gaps.onPeerFound(nodeId, generation)
+    // The mark must follow the messages that a resting link has held, which are sent next.
+    if (this.numbers.has(nodeId)) void Promise.resolve().then(() => this.mark(peer, false))
     if (hasNoSubscribers === true) this.quiet.onPromise(nodeId, peer.dialledMs)
     else this.quiet.drop(nodeId)
     this.announcer.onConnected(nodeId)
   }
 
   onPeerLost({ nodeId }: PeerLink): void {
-    if (nodeId !== undefined) this.quiet.drop(nodeId)
+    if (nodeId === undefined) return
+    this.quiet.drop(nodeId)
+    this.gaps.onPeerLost(nodeId)
   }
 
   onView(): void {
@@ -95,8 +140,31 @@ export class RemoteSubscribers {
 
   /** Idempotent. */
   close(): void {
+    this.markAll(true)
     this.announcer.close()
     this.quiet.close()
+    this.gaps.close()
+  }
+
+  /** Counts a message for each member that may have subscribers. @returns the other members. */
+  private countMessage(): ReadonlySet<string> {
+    const quiet = this.quiet.current()
+    const view = this.ports.view()
+    for (const seat of view?.everyone ?? []) {
+      const id = view!.map.seats[seat]!
+      if (!quiet.has(id)) this.numbers.set(id, (this.numbers.get(id) ?? 0) + 1)
+    }
+    return quiet
+  }
+
+  private markAll(isLast: boolean): void {
+    for (const peer of this.ports.view()?.peers ?? []) if (peer?.isUsable) this.mark(peer, isLast)
+  }
+
+  /** A lost mark is repeated on the next connection. Nodes of earlier releases refuse marks. */
+  private mark(peer: PeerLink, isLast: boolean): void {
+    const mark: MessageNumber = { number: this.numbers.get(peer.nodeId!) ?? 0, isLast }
+    this.ports.calls.call(peer, 'publish', mark, CALL_MS).catch(() => {})
   }
 
   /**
@@ -105,10 +173,10 @@ export class RemoteSubscribers {
    */
   private async ask(
     method: ControlMethod,
-    params: unknown,
+    paramsFor: (nodeId: string) => unknown,
+    quiet: ReadonlySet<string>,
     isLocal = false,
   ): Promise<readonly unknown[]> {
-    const quiet = this.quiet.current()
     const isAsked = (peer: PeerLink | undefined): peer is PeerLink =>
       peer?.isUsable === true && peer.isSerial === true && !quiet.has(peer.nodeId!)
     const view = this.ports.view()
@@ -118,7 +186,7 @@ export class RemoteSubscribers {
     const ask = async (peer: PeerLink): Promise<unknown[]> => {
       const { nodeId } = peer
       if (!this.owedSinceMs.has(peer)) this.owedSinceMs.set(peer, askedMs)
-      const result = await this.ports.calls.call(peer, method, params, CALL_MS)
+      const result = await this.ports.calls.call(peer, method, paramsFor(nodeId!), CALL_MS)
       this.owedSinceMs.delete(peer)
       if (result !== NO_SUBSCRIBERS) return [result]
       this.quiet.onPromise(nodeId!, askedMs)
