@@ -11,7 +11,8 @@
  * Cassandra warms up until its processor time for a call has stopped falling. If that takes more
  * than --windows-max windows, the report has no ratios. Then the systems take turns of --seconds.
  * --memory-mib is our nodes' --total-memory-bytes, and --store-mib their --memory-bytes-max.
- * The workloads a10 and c10 use a table of ten times --store-mib.
+ * The workloads a10 and c10 use a table of ten times --store-mib. Workloads run in the order of
+ * --only, so C reads the rows that A has updated.
  */
 const { existsSync, readFileSync } = require('node:fs')
 const { tmpdir } = require('node:os')
@@ -23,6 +24,7 @@ const { fail, machineLine, printReport, readFlags } = require('../common/report'
 const { spreadOf } = require('../common/spread')
 const { SERVER_FLAGS, withTableServers } = require('./tables/servers')
 const { fairRatioOf, takeTurns, warmUpServer, warmthParagraph } = require('./tables/turns')
+const { watched, workTable } = require('./tables/watched-turns')
 const { LARGE, WORKLOADS, loadRecords, recordsOf } = require('./tables/workloads')
 
 const flags = readFlags({
@@ -69,8 +71,10 @@ async function measure(servers, options) {
   const results = []
   for (const [at, [workload]] of workloads.entries()) {
     console.error(`turns of ${workload}`)
-    const own = loads.map((each) => each[at])
-    results.push({ workload, ...bySystem(await takeTurns(own, flags)) })
+    const own = servers.map((server, i) => watched(server, loads[i][at]))
+    const turns = await takeTurns(own, flags)
+    const figures = turns.map((each, i) => ({ ...each, work: own[i].work }))
+    results.push({ workload, ...bySystem(figures) })
   }
   const mib = bySystem(servers.map(peakMib))
   return { nodes: servers[0].hosts.length, warmth, results, mib }
@@ -94,6 +98,8 @@ function sectionOf({ nodes, warmth, results, mib }) {
   return `## ${nodes === 1 ? 'One node' : `${nodes} nodes`}
 
 ${warmthParagraph(warmth, flags)}${table(['a second', 'Cassiopeia', 'Cassandra', 'ratio', ...times], rows)}
+
+${workTable(results)}
 `
 }
 
@@ -102,7 +108,9 @@ function markdownOf(machine, runs) {
 
 ${whole(Number(flags.records))} records of 1,000 bytes, ${flags.distribution} keys, ${flags.threads} threads, QUORUM. The median of ${flags.rounds} turns of at least ${flags.seconds} s, and their range.
 Our nodes have \`--total-memory-bytes ${flags['memory-mib']}MiB --memory-bytes-max ${flags['store-mib']}MiB\`. Ten times that store's memory is ${whole(recordsOf(LARGE, flags))} records.
-Neither system's page cache is limited, and the machine has ${machine.memoryGib} GiB: reads of files that fit there do not reach the disk.
+The workloads run in the order shown, also during the warm-up. So C follows A, and reads rows that A has updated.
+Neither system's page cache is limited, and the machine has ${machine.memoryGib} GiB. A virtual machine may still drop idle files from that cache, so the second table has the bytes that were read from the disk.
+It also has our sorted runs before the first turn and after each, the bytes that our store has written for each byte of its log, and the share of the time in which each background job has worked.
 \`${['npm run bench -- ycsb-cql', ...process.argv.slice(2)].join(' ')}\` repeats it.
 The [method](../README.md#rows-and-ycsb-cql-tables-beside-cassandra) says what differs.
 

@@ -28,6 +28,7 @@ const { cpuMicros } = require('../../common/cpu-time')
 const { describeMachine } = require('../../common/machine')
 const { number, table, whole } = require('../../common/markdown')
 const { freePorts } = require('../../common/processes')
+const { diskReadBytes, storeWork } = require('../../common/store-work')
 const { writeResults } = require('../../common/write-results')
 const { MemoryLimits } = require('../../common/memory-limit')
 const { RECORD_BYTES } = require('./records')
@@ -133,6 +134,7 @@ async function runYcsb(system, readShare, seconds) {
     ...Object.entries(properties).flatMap((each) => ['-p', each.join('=')]),
   ]
   const before = cpuOf(system)
+  const bytesBefore = diskReadBytes(system.pids)
   const { stdout, stderr } = await promisify(execFile)('java', args)
   // An exception ends YCSB with the exit code 0.
   if (/Exception/.test(stdout + stderr) || /Return=(?!OK)/.test(stdout)) {
@@ -147,6 +149,8 @@ async function runYcsb(system, readShare, seconds) {
   return {
     perSecond: figure('OVERALL', 'Throughput'),
     cpuMicros: (cpuOf(system) - before) / operations,
+    diskBytes: (diskReadBytes(system.pids) - bytesBefore) / operations,
+    runs: system.addresses && (await storeWork(system.addresses)).runs,
     readMs: latency('READ'),
     updateMs: latency('UPDATE'),
   }
@@ -164,18 +168,21 @@ function markdownOf({ cpu, cores, node, fileSystem, commit, at }, results) {
   const latency = ([median, p99]) => (p99 === 0 ? '–' : `${number(median)}; ${number(p99)} ms`)
   const rows = results
     .toSorted((a, b) => a.workload.localeCompare(b.workload))
-    .map(({ system, workload, perSecond, cpuMicros, readMs, updateMs }) => [
+    .map(({ system, workload, perSecond, cpuMicros, readMs, updateMs, diskBytes, runs }) => [
       `${workload}, ${whole(100 * WORKLOADS[workload])} % reads: ${system}`,
       whole(perSecond),
       `${number(cpuMicros)} µs`,
       latency(readMs),
       latency(updateMs),
+      `${whole(diskBytes)} bytes`,
+      String(runs ?? '–'),
     ])
   const head = ['', 'a second', "servers' processor time", 'read: median; p99', 'update']
+  head.push('read from the disk for a call', 'sorted runs')
   return `# YCSB through its Redis binding
 
 ${whole(records)} records of 1,000 bytes on each of three processes, which have ${flags['memory-mib']} MiB each, page cache included. ${flags.threads} threads ask
-one of them for ${flags.seconds} s, with Zipfian keys. All share the machine. The [method](../README.md#ycsb-beside-kvrocks) says what differs.
+one of them for ${flags.seconds} s, with Zipfian keys. C runs first, on the loaded records, then B and A. All share the machine. The [method](../README.md#ycsb-beside-kvrocks) says what differs.
 
 ${cpu}, ${cores} cores, ${fileSystem}, Node ${node}, ${commit}, ${at}
 

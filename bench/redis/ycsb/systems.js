@@ -1,6 +1,7 @@
 /**
  * The systems that YCSB runs against, three processes each. `start` has them serve the data in its
- * directory, and loads that first if `records` is given. It returns `{ version, port, pids, stop }`.
+ * directory, and loads that first if `records` is given. It returns `{ version, port, pids, stop }`,
+ * and for our nodes also their `addresses`.
  */
 const { mkdirSync, writeFileSync } = require('node:fs')
 const { join } = require('node:path')
@@ -14,17 +15,18 @@ const { loadByRedis, loadBySdk } = require('./records')
 async function startCassio({ directory, ports, limits, records }) {
   const nodes = await NodeProcess.plan(3, directory, { ports, flags: ['--sync', 'periodic'] })
   const stopAll = () => Promise.all(nodes.map((node) => node.stop()))
+  const addresses = nodes.map(({ address }) => address)
   try {
     await Promise.all(nodes.map((node) => node.start({ through: limits.add() })))
     await until('the nodes see each other', () => respRequest(ports[0], 'GET', 'first'))
-    const addresses = nodes.map(({ address }) => address)
     if (records !== undefined) await loadBySdk(addresses, records)
   } catch (error) {
     await stopAll()
     throw error
   }
   const { version } = require('../../../packages/cli/package.json')
-  return { version, port: ports[0], pids: nodes.map(({ child }) => child.pid), stop: stopAll }
+  const pids = nodes.map(({ child }) => child.pid)
+  return { version, port: ports[0], pids, addresses, stop: stopAll }
 }
 
 /** A primary with two replicas. Its caches and buffers are sized to fit the limit. */
