@@ -66,6 +66,8 @@ export function statsOf(engine: StatsSources): StoreStats {
     bytesLogged: log.written,
     bytesFlushed: flusher.bytesFlushed,
     bytesCompacted: compactor.counts.bytesCompacted,
+    flushMs: Math.round(flusher.workedMs),
+    compactionMs: Math.round(compactor.counts.workedMs ?? 0),
     flushes: flusher.flushes,
     rewrites: flusher.rewrites,
     compactions: compactor.counts.compactions,

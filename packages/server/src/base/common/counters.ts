@@ -42,6 +42,8 @@ export class Counters {
   /** How often the sweep has passed over a partition, and has asked repair to prove one. */
   sweepPasses = 0
   sweepProofsAsked = 0
+  /** The time for which the sweep has worked, without its rests and its waits for other nodes. */
+  sweepMs = 0
   timeouts = 0
   unavailables = 0
   overloads = 0
@@ -66,6 +68,8 @@ export class Counters {
   repairSessions = 0
   partitionsVerified = 0
   partitionsDiffered = 0
+  /** The time that these comparisons have taken: without rests, but with waits for replicas. */
+  repairMs = 0
   /** Those of `partitionsVerified` in which only cells newer than the last proof were compared. */
   partitionsVerifiedPartially = 0
   /** Keys that were copied because only some replicas had a cell above a comparison's cutoff. */
@@ -108,6 +112,6 @@ export class Counters {
   cqlBatches = 0
 
   snapshot(): Record<string, number> {
-    return Object.fromEntries(Object.entries(this))
+    return Object.fromEntries(Object.entries(this).map(([name, n]) => [name, Math.floor(n)]))
   }
 }

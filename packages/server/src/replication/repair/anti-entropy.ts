@@ -170,6 +170,8 @@ export class AntiEntropy {
   private active = false
   private batchSize: number
   private closed = false
+  /** The total of all rests and pauses, as they were planned. */
+  private sleptMs = 0
   private readonly pause: Sleeper
   private readonly setBack: ClockSetBack
   private looping: Promise<void> | undefined
@@ -600,6 +602,7 @@ export class AntiEntropy {
     }
     this.active = true
     parts.counters.repairSessions += 1
+    const startedMs = parts.clock.monotonicMs() - this.sleptMs
     const isStopped = () => this.closed || manual?.running === false
     const watch = { ...this.watchOf(isStopped), pause }
     try {
@@ -613,6 +616,7 @@ export class AntiEntropy {
       })
     } finally {
       this.active = false
+      parts.counters.repairMs += Math.max(0, parts.clock.monotonicMs() - this.sleptMs - startedMs)
     }
     if (isRoutine) return
     await parts.state.save().catch((error: Error) => {
@@ -754,6 +758,7 @@ export class AntiEntropy {
   }
 
   private sleep(ms: number): Promise<void> {
+    this.sleptMs += Math.max(1, ms)
     return this.closed ? Promise.resolve() : this.pause.sleep(Math.max(1, ms))
   }
 }

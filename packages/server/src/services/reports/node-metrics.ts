@@ -125,6 +125,17 @@ export const NODE_METRICS: readonly Metric[] = [
     ({ usage }) => usage && usage.loopActiveMs() / 1000,
   ),
   counter(
+    'cassiopeia_background_seconds',
+    'Time in which each background job has worked; its rate is its share. Flushes and merges have their own threads. Waits for the disk count, and for repair also those for replicas.',
+    ({ store, status: { counters } }) =>
+      by('job', {
+        flush: store.flushMs / 1000,
+        merge: store.compactionMs / 1000,
+        repair: (counters.repairMs ?? 0) / 1000,
+        sweep: (counters.sweepMs ?? 0) / 1000,
+      }),
+  ),
+  counter(
     'process_cpu_seconds',
     'Processor time of the process, over all threads.',
     ({ usage }) => {

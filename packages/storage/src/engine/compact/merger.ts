@@ -35,6 +35,8 @@ export type MergeCompaction = Extract<Compaction, { type: 'merge' }>
 export interface CompactionCounts {
   compactions: number
   bytesCompacted: number
+  /** Absent until the first merge has ended. */
+  workedMs?: number
   /** Tombstones purged, plus expired values that were purged without becoming tombstones. */
   tombstonesPurged: number
 }
@@ -102,6 +104,7 @@ export class Merger {
       const onProgress = (message: unknown) => void this.install(message as MergeProgress)
       const result = (await worker.run(this.job, { onProgress })) as JobResult
       counts.bytesCompacted += result.bytesWritten
+      counts.workedMs = (counts.workedMs ?? 0) + result.workedMs
       await this.install({ ...result, upTo: undefined }, this.target.full ? this.covers : undefined)
     } catch (error) {
       // A failed install cancels the job. In that case, report the install's error instead.

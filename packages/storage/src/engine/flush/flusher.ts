@@ -80,6 +80,7 @@ export class Flusher {
   /** Memtables whose live cells were copied to the next memtable, instead of being flushed. */
   rewrites = 0
   bytesFlushed = 0
+  workedMs = 0
   private running: Promise<void> | undefined
   private lastBegunMs: number
   private readsBefore = 0
@@ -261,6 +262,7 @@ export class Flusher {
       const begunMs = clock.monotonicMs()
       const result = (await worker.run(job)) as JobResult
       this.bytesFlushed += result.bytesWritten
+      this.workedMs += result.workedMs
       const restedMs = Math.max(0, clock.monotonicMs() - begunMs - result.workedMs)
       const { valueFiles } = result
       // The manifest is about to refer to log segments, which some sync modes have not synced yet.

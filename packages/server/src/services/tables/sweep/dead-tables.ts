@@ -13,8 +13,9 @@ import { Visit } from '@cassiopeia/storage'
 import { stampAbove } from '../../../base/clock/stamp-above'
 import { partitionsFrom } from '../../../cluster/topology/keyspace-blocks'
 import { leadingMember } from '../../../cluster/topology/leadership'
-import { Pacer, WORK_SHARE } from './pacer'
+import { Pacer } from './pacer'
 import { MUTATION_MS, type SweepParts } from './sweep-parts'
+import { WorkShare } from './work-share'
 
 /** One step reads at most this many cells, bytes of keys, and partitions with live cells. */
 const STEP_CELLS = 2_048
@@ -55,10 +56,12 @@ export class DeadTables {
   failingSinceMs: number = Number.POSITIVE_INFINITY
   private readonly tables = new Map<number, DeadTable>()
   private readonly pacer: Pacer
+  private readonly share: WorkShare
   private running: Promise<void> | undefined
 
   constructor(private readonly parts: SweepParts) {
-    this.pacer = new Pacer(parts.ports.timers, parts.monotonicMs)
+    this.pacer = new Pacer(parts.ports.timers, parts.monotonicMs, parts.counters)
+    this.share = new WorkShare(parts)
   }
 
   add(keyspaceId: number, number: number): void {
@@ -123,6 +126,7 @@ export class DeadTables {
     const failed = new Set<number>()
     let partitions = all
     let afterKey: Buffer | undefined
+    const begunMs = this.parts.monotonicMs()
     pacer.begin()
     while (partitions.length > 0 && !pacer.isClosed) {
       const { tombstones, last } = await this.read(table, partitions, afterKey)
@@ -136,7 +140,7 @@ export class DeadTables {
       if (last === undefined) break
       partitions = partitions.filter((each) => each >= last.partition && !failed.has(each))
       afterKey = partitions[0] === last.partition ? last.key : undefined
-      await pacer.rest(this.parts.store.isDiskLow ? 1 : WORK_SHARE)
+      await pacer.rest(this.parts.store.isDiskLow ? 1 : this.share.of(begunMs))
     }
     return failed
   }

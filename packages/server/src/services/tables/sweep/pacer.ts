@@ -13,9 +13,11 @@ export class Pacer {
   private fromMs = 0
   private cells = 0
 
+  /** @param counters Gets the time of each slice. */
   constructor(
     private readonly timers: Timers,
     private readonly monotonicMs: () => number,
+    private readonly counters?: { sweepMs: number },
   ) {}
 
   /** Begins a slice of work. */
@@ -33,6 +35,7 @@ export class Pacer {
   /** Rests so long that the slice has taken this share of the time, and begins the next slice. */
   async rest(share: number): Promise<void> {
     const workedMs = this.monotonicMs() - this.fromMs
+    if (this.counters !== undefined) this.counters.sweepMs += workedMs
     await this.sleep(Math.min(REST_MS_MAX, workedMs * (1 / share - 1)))
     this.begin()
   }
@@ -62,6 +65,6 @@ export class Pacer {
   }
 }
 
-/** The sweep's share of the time while it only reads, and while it finds cells to change. */
+/** The sweep's share of the time while it only reads, and its most while it finds work. */
 export const SEARCH_SHARE: number = 1 / 20
 export const WORK_SHARE: number = 1 / 4

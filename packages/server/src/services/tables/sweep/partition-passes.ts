@@ -26,9 +26,10 @@ import {
 import type { RangePage, ShortRange } from '@cassiopeia/storage'
 import { ChangeWriter, type WritingPass } from './change-writer'
 import type { KnownTables } from './known-tables'
-import { type Pacer, SEARCH_SHARE, WORK_SHARE } from './pacer'
+import { type Pacer, SEARCH_SHARE } from './pacer'
 import { MUTATION_MS, type SweepParts } from './sweep-parts'
 import { mayJudge, type PassRecord, type SweepSchedule } from './sweep-schedule'
+import { WorkShare } from './work-share'
 
 /** Judging a page of this size takes about one slice of the `Pacer`. */
 const PAGE_CELLS = 128
@@ -62,6 +63,9 @@ export class PartitionPasses {
   /** Passes that have read everything. They are recorded once their changes are written. */
   private ended: Pass[] = []
   private changedMs = Number.NEGATIVE_INFINITY
+  private readonly share: WorkShare
+  /** Since when the present pass has been wanted, by the monotonic clock. */
+  private wantedMs = 0
 
   constructor(
     private readonly parts: SweepParts,
@@ -69,6 +73,7 @@ export class PartitionPasses {
     private readonly pacer: Pacer,
   ) {
     this.writer = new ChangeWriter(parts, pacer)
+    this.share = new WorkShare(parts)
     const tuning = tuningOf(parts.ports)
     this.pageCells = tuning.threshold('sweep.page-cells', PAGE_CELLS, 1)
     this.limits = {
@@ -84,10 +89,14 @@ export class PartitionPasses {
     this.pacer.begin()
   }
 
-  /** Never rejects. The pass may be recorded only by a later call, or by `flush`. */
-  async pass(due: DuePartition): Promise<void> {
+  /**
+   * Never rejects. The pass may be recorded only by a later call, or by `flush`.
+   * @param isPile Whether reads are slow until the pass has ended. It then counts as overdue.
+   */
+  async pass(due: DuePartition, isPile = false): Promise<void> {
     const { repair, view, counters, settings, monotonicMs, onFailed } = this.parts
     const { partition, schedule } = due
+    this.wantedMs = isPile ? Number.NEGATIVE_INFINITY : schedule.wantedMsOf(partition)
     const pass: Pass = {
       ...due,
       proofMs: mayJudge(repair.state, partition) ? repair.state.cutoffs.provenOf(partition) : 0,
@@ -204,7 +213,7 @@ export class PartitionPasses {
     if (this.writer.isDue) await this.flush()
     if (!this.pacer.isSpentAfter(cells)) return
     const isWorking = this.parts.monotonicMs() < this.changedMs + WORKING_MS
-    await this.pacer.rest(isWorking ? WORK_SHARE : SEARCH_SHARE)
+    await this.pacer.rest(isWorking ? this.share.of(this.wantedMs) : SEARCH_SHARE)
   }
 
   private readPage(partition: number, { lower, upper }: KeySpan): Promise<SweepPage> {

@@ -31,6 +31,7 @@ const BEHIND_SHARE = 0.2
  * - `SweepSchedule` decides which partitions are due, and which need a proof. `Piles` puts those
  *   first whose reads are slow.
  * - `PartitionPasses` reads partitions, `ChangeWriter` writes the changes, and `Pacer` limits both.
+ *   `WorkShare` lowers that limit on a busy node.
  * - `KnownTables` follows the schema. `DeadTables` removes dropped and truncated tables.
  *
  * A node whose clients may only read sweeps too, since no other node leads its partitions.
@@ -62,7 +63,7 @@ export class RowSweeper {
 
   constructor(private readonly parts: SweepParts) {
     const { ports, monotonicMs, stamper, settings } = parts
-    this.pacer = new Pacer(ports.timers, monotonicMs)
+    this.pacer = new Pacer(ports.timers, monotonicMs, parts.counters)
     this.dead = new DeadTables(parts)
     this.tables = new KnownTables({
       aboveStampsMs: () => stamper.hybridMs + settings.clockAheadMaxMs,
@@ -212,7 +213,7 @@ export class RowSweeper {
         partitions.delete(partition)
         const due = this.dueOf(partition, keyspaceId)
         await this.pacer.idle(this.parts.store.settled())
-        await this.passes.pass(due)
+        await this.passes.pass(due, true)
         await this.passes.flush()
       }
     }

@@ -14,7 +14,7 @@ import type { BatchHold } from '../rows/batch-hold'
 /** The parts of a node that the sweep needs. */
 export interface SweepParts {
   readonly settings: NodeSettings
-  readonly ports: Pick<Ports, 'clock' | 'timers' | 'tuning'>
+  readonly ports: Pick<Ports, 'clock' | 'timers' | 'tuning' | 'usage'>
   readonly store: CellStore
   readonly stamper: Stamper
   readonly counters: Counters
