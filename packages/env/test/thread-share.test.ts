@@ -84,6 +84,17 @@ describe('disk pace', () => {
     expect(pace.isSlow).toBe(false)
   })
 
+  test.each([
+    [8, false],
+    [50, true],
+  ])('disk pace: a busy loop gets results after %i ms: stays slow: %s', (tookMs, isSlow) => {
+    let diskReads = 0
+    const pace = new DiskPace(() => diskReads++)
+    pace.noteSlowRead()
+    for (let i = 0; i < 1_000; i += 1) pace.noteThreadRead(tookMs, 0)
+    expect(pace.isSlow).toBe(isSlow)
+  })
+
   test('disk pace: a busy processor or event loop: is no slow disk', () => {
     let diskReads = 0
     const pace = new DiskPace(() => diskReads)
