@@ -71,7 +71,7 @@ onLinux('supervisor: one machine', () => {
     const { address } = client.clusterMap().members.find(({ lane }) => lane === 0)!
     process.kill(second!, 'SIGSTOP')
     await until('the status names the lane', async () =>
-      (await client.status(address)).problems.some(({ message }) => /^lane 1 /.test(message)),
+      (await client.status(address)).problems!.some(({ message }) => /^lane 1 /.test(message)),
     )
     await until('the lane is killed', () => !isAlive(second!))
     await cluster.untilShared()

@@ -14,7 +14,9 @@ function system(groups: string | undefined, files: Record<string, string | numbe
     path === '/proc/self/cgroup' ? groups : files[path.replace('/sys/fs/cgroup/', '')]?.toString()
 }
 
-test.each([
+type Case = [string, string | undefined, Record<string, string | number>, number, string]
+
+test.each<Case>([
   ['no control groups, as on macOS', undefined, {}, MACHINE, 'machine'],
   ['a container, version 2', '0::/\n', { 'memory.max': `${GIB}\n` }, GIB, 'container'],
   ['a container without a limit', '0::/\n', { 'memory.max': 'max\n' }, MACHINE, 'machine'],
@@ -27,17 +29,16 @@ test.each([
     'container',
   ],
   ...[NO_LIMIT_1, GIB].map(
-    (own) =>
-      [
-        `version 1, a limit on a hidden parent, and ${Number(own)} on the container`,
-        '4:memory:/task/abc\n',
-        {
-          'memory/memory.limit_in_bytes': own,
-          'memory/memory.stat': `rss 4096\nhierarchical_memory_limit ${GIB}\ntotal_rss 4096\n`,
-        },
-        GIB,
-        own === GIB ? 'container' : 'machine',
-      ] as const,
+    (own): Case => [
+      `version 1, a limit on a hidden parent, and ${Number(own)} on the container`,
+      '4:memory:/task/abc\n',
+      {
+        'memory/memory.limit_in_bytes': own,
+        'memory/memory.stat': `rss 4096\nhierarchical_memory_limit ${GIB}\ntotal_rss 4096\n`,
+      },
+      GIB,
+      own === GIB ? 'container' : 'machine',
+    ],
   ),
   [
     'version 1 without a limit',

@@ -195,6 +195,7 @@ describe('shared poll', () => {
         timers: pair.ports.timers,
         view,
         ask: (_, { from, waitMs }) => pair.ask('k', from, waitMs),
+        read: async () => cellOf('k', '0', '1-0-0000000000000001'),
       },
       (key) => expired.push(`${key}`),
     )
