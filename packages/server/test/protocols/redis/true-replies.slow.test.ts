@@ -1,5 +1,8 @@
+import { deepTest } from '../../../../../test/tiers'
 import type { NodeOptions, SimulatedCluster } from '../../../src'
+import { COMMANDS } from '../../../src/protocols/redis/commands'
 import { withCluster } from '../../node/support'
+import { ON_KEYS } from './permissions/examples'
 import { Caller } from './permissions/support'
 import { RespClient } from './resp-client'
 
@@ -56,6 +59,64 @@ test.each([
     }
     expect(wrong).toEqual([])
   }),
+)
+
+/** By the letter of a key's type: the commands that create the key, and the one that reads it. */
+const TYPES: Readonly<Record<string, readonly [create: string, read: string]>> = {
+  s: ['SET $ 7 EX 9000', 'GET $'],
+  h: ['HSET $ f 7', 'HMGET $ f g n'],
+  l: ['RPUSH $ v', 'LRANGE $ 0 -1'],
+  e: ['SADD $ v', 'SCARD $'],
+  z: ['ZADD $ 1 v', 'ZRANGE $ 0 -1 WITHSCORES'],
+  x: [
+    'XADD $ 1-1 f v;XGROUP CREATE $ g 0;XREADGROUP GROUP g c STREAMS $ >;XADD $ 2-1 f v',
+    'XLEN $',
+  ],
+}
+const MORE_WRITES = [
+  ...['set $s w NX', 'set $s w XX GET', 'set $s w IFEQ 7', 'getex $s PERSIST', 'getex $s PXAT 1'],
+  ...['expire $s 0', 'copy $s $s2', 'zadd $z CH GT 2 v', 'xreadgroup GROUP g d STREAMS $x >'],
+]
+
+deepTest.each([
+  ['small', {}],
+  ['large', { smallCollectionBytesMax: 0 }],
+])(
+  'resp: every write meets itself or DEL, %s collections: as if one came first',
+  (_, node) =>
+    withCallers(node, async (cluster, first, second) => {
+      let runs = 0
+      /** Returns both replies and the final values, on new keys of which the first may exist. */
+      const outcomeOf = async (pair: readonly string[], exists: boolean, order?: number[]) => {
+        const prefix = `run${runs++}:`
+        const keys = [...new Set(pair[0]!.match(/\$[a-z]\d?/g))]
+        const named = (line: string, key = '$') => line.replace('$', key).replaceAll('$', prefix)
+        const create = TYPES[keys[0]![1]!]![0].split(';')
+        if (exists) await first.pipeline(create.map((line) => named(line, keys[0])))
+        const ask = (i: number) => [first, second][i]!.client.ask(...named(pair[i]!).split(' '))
+        const replies = order ? [] : await cluster.run(Promise.all([ask(0), ask(1)]))
+        for (const i of order ?? []) replies[i] = await cluster.run(ask(i))
+        const values = await first.pipeline(keys.map((key) => named(TYPES[key[1]!]![1], key)))
+        const text = JSON.stringify([replies.map(String), values])
+        return text.replaceAll(prefix, '').replace(/\d{12,}-\d+/g, 'ID')
+      }
+      const wrong: string[] = []
+      for (const line of [...ON_KEYS.map((words) => words.join(' ')), ...MORE_WRITES]) {
+        const name = line.split(' ')[0]!
+        if (name !== 'xgroup' && !COMMANDS.get(name)!.spec.flags.includes('write')) continue
+        for (const rival of [line, `del ${/\$[a-z]\d?/.exec(line)}`]) {
+          for (const exists of [true, false]) {
+            const pair = [line, rival]
+            const outcome = await outcomeOf(pair, exists)
+            if (outcome === (await outcomeOf(pair, exists, [0, 1]))) continue
+            if (outcome === (await outcomeOf(pair, exists, [1, 0]))) continue
+            wrong.push(`${pair.join(' and ')}, ${exists ? 'present' : 'missing'}: ${outcome}`)
+          }
+        }
+      }
+      expect(wrong).toEqual([])
+    }),
+  600_000,
 )
 
 test.each(['QUORUM', 'LOCAL_QUORUM', 'ALL'])(
