@@ -98,6 +98,8 @@ export const VERB_NEEDS: Readonly<Record<string, Need>> = {
   'cert create-client': 'anyone',
   // A node proves the secret to the other nodes, and so acts as the root user.
   node: 'root',
+  // This command opens the files of a stopped node.
+  salvage: 'anyone',
   cluster: 'anyone',
   'cluster start': 'root',
   'cluster add': 'root',
