@@ -1,5 +1,8 @@
-import type { Timers } from '@cassiopeia/env'
+import type { Timer, Timers } from '@cassiopeia/env'
 import { invariant, KeyMap } from '@cassiopeia/protocol'
+
+/** The longest wait of a pop for its turn. An older command may be stuck on another key. */
+const TURN_WAIT_MS_MAX = 100
 
 /** What a blocked command competes for with the other commands of this node. */
 export interface Demand {
@@ -14,7 +17,8 @@ export interface Demand {
  * changes made through other nodes, the commands read again from time to time.
  *
  * The command that has waited longest is served first: a command takes elements only if enough
- * remain for all older ones. So the pops of many workers still share one Paxos round.
+ * remain for all older ones (`mayTake`), and its pop is queued behind theirs (`popInTurn`). It does
+ * not wait for their results, so the pops of many workers still share one Paxos round.
  */
 export class KeyWaiters {
   /** How many clients have a blocked command, including commands that are rereading keys. */
@@ -52,14 +56,14 @@ export class KeyWaiters {
    * @param available How many elements the key has.
    */
   mayTake(waiter: KeyWaiter, key: Buffer, available: number): boolean {
-    const { line, count } = waiter.demand!
+    const { count } = waiter.demand!
     const older: KeyWaiter[] = []
     let left = available
-    for (const other of this.byKey.get(key.toString('latin1')) ?? []) {
-      if (other === waiter) break
-      if (other.isServed || other.demand?.line !== line) continue
+    for (const other of this.olderThan(waiter, key.toString('latin1'))) {
+      // An older pop in the same queue has run before this one, and has taken its elements.
+      if (waiter.queue !== undefined && other.queue === waiter.queue) continue
       older.push(other)
-      left -= other.demand.count
+      left -= other.demand!.count
       if (left >= count) continue
       for (const each of older) each.wake()
       waiter.hasYielded = true
@@ -68,13 +72,52 @@ export class KeyWaiters {
     return true
   }
 
+  /**
+   * Calls `pop` once each older command for the key has ended, or has its pop in the same queue.
+   * @param way How the pop is carried out. Only pops that go the same way stay in order.
+   * @param pop Resolves to undefined if it has taken nothing.
+   */
+  async popInTurn<Result>(
+    waiter: KeyWaiter,
+    key: Buffer,
+    way: 'change' | 'transaction' | 'move',
+    pop: () => Promise<Result>,
+  ): Promise<Result> {
+    const name = key.toString('latin1')
+    const queue = `${way} ${name}`
+    const ahead = () => [...this.olderThan(waiter, name)].filter((other) => other.queue !== queue)
+    let older = ahead()
+    if (older.length > 0) {
+      // They may not have noticed the elements yet.
+      for (const other of older) other.wake()
+      let timer: Timer | undefined
+      const late = new Promise<boolean>((resolve) => {
+        timer = this.timers.after(TURN_WAIT_MS_MAX, () => resolve(true))
+      })
+      while (older.length > 0 && !(await Promise.race([older.at(-1)!.nextStep(), late]))) {
+        older = ahead()
+      }
+      timer!.cancel()
+    }
+    waiter.queue = queue
+    const popping = pop()
+    waiter.endStep()
+    const result = await popping
+    if (result === undefined) waiter.queue = undefined
+    return result
+  }
+
   /** Whether an older command that is not served yet competes for this one's first key. */
   hasOlder(waiter: KeyWaiter): boolean {
-    for (const other of this.byKey.get(waiter.names[0]!) ?? []) {
-      if (other === waiter) break
-      if (!other.isServed && other.demand?.line === waiter.demand!.line) return true
+    return this.olderThan(waiter, waiter.names[0]!).next().done !== true
+  }
+
+  /** The older commands that compete with this one for a key, and are not served yet. */
+  private *olderThan(waiter: KeyWaiter, name: string): Generator<KeyWaiter> {
+    for (const other of this.byKey.get(name) ?? []) {
+      if (other === waiter) return
+      if (!other.isServed && other.demand?.line === waiter.demand!.line) yield other
     }
-    return false
   }
 
   /** Wakes the next command that has yielded, for each key of a command that needs no more. */
@@ -96,6 +139,7 @@ export class KeyWaiters {
       waiting?.delete(waiter)
       if (waiting?.size === 0) this.byKey.delete(name)
     }
+    waiter.endStep()
     this.passTurn(waiter)
   }
 }
@@ -107,6 +151,9 @@ export class KeyWaiter {
   hasYielded = false
   /** `passTurn` has woken the command, so its next call wakes another one. */
   hasTurn = false
+  /** Names the queue that holds the command's pop, while the pop is under way. */
+  queue: string | undefined
+  private readonly followers: (() => void)[] = []
   private hasChanged = false
   private endWait: (() => void) | undefined
 
@@ -120,6 +167,15 @@ export class KeyWaiter {
   beginAttempt(): void {
     this.hasYielded = false
     this.hasTurn = false
+  }
+
+  /** Resolves when the command next queues a pop, or ends. */
+  nextStep(): Promise<void> {
+    return new Promise((resolve) => this.followers.push(resolve))
+  }
+
+  endStep(): void {
+    for (const resolve of this.followers.splice(0)) resolve()
   }
 
   wake(): void {

@@ -71,6 +71,27 @@ test.each([
   }),
 )
 
+test.each([
+  'BLPOP q 0',
+  'BLPOP none q 0',
+  'BLMOVE q busy LEFT LEFT 0',
+  'BLPOP q 0|BLMOVE q busy LEFT LEFT 0|BLPOP none q 0',
+])('resp: one push for many clients in %s: the oldest client gets the first element', (lines) =>
+  withCluster(three, async (cluster) => {
+    const pops = lines.split('|')
+    const jobs = Array.from({ length: 12 }, (_, i) => `job-${i}`)
+    const answers: Promise<unknown>[] = []
+    for (const i of jobs.keys()) {
+      answers.push(ask(await RespClient.dial(cluster, 0), pops[i % pops.length]!))
+      await cluster.advance(17)
+    }
+    const producer = await RespClient.dial(cluster, 1)
+    await cluster.run(producer.ask('RPUSH', 'q', ...jobs))
+    const served = await cluster.run(Promise.all(answers))
+    expect(served.map((answer) => [answer].flat().at(-1))).toEqual(jobs)
+  }),
+)
+
 test('resp: a client pushes and pops in one pipeline: a client that waits gets the element', () =>
   withCluster(three, async (cluster) => {
     const [waiting, eager] = await dialAll(cluster, [0, 0])

@@ -194,7 +194,7 @@ function moving(
     run: (session, given) => {
       const move = moveOf(given)
       const keys = given.slice(0, 2)
-      const demand = { line: TYPES.list, count: 1 }
+      const demand = { line: TYPES.list, count: 1, isMove: true }
       return waitFor(session, demand, keys.slice(0, 1), given.at(-1)!, async (attempt) => {
         // A disconnect during the move loses nothing: the element is in the other list.
         const moveUnlessGone: MultiKeyOperation = (at) =>
@@ -224,7 +224,7 @@ function moveOf(args: readonly Buffer[]): MultiKeyOperation {
  */
 async function waitFor(
   session: RespSession,
-  demand: Demand,
+  demand: Demand & { readonly isMove?: boolean },
   keys: readonly Buffer[],
   timeout: Buffer,
   take: (attempt: Attempt) => Promise<Reply>,
@@ -240,7 +240,9 @@ async function waitFor(
     }
     for (const [i, key] of keys.entries()) {
       if (!(await seemsToHold(session, key, level, (found) => mayUse(key, found)))) continue
-      const reply = await take({ keys: keys.slice(0, i + 1), mayUse, isGone })
+      const pop = () => take({ keys: keys.slice(0, i + 1), mayUse, isGone })
+      const way = demand.isMove ? 'move' : i > 0 ? 'transaction' : 'change'
+      const reply = await (session.executing ? pop() : waiters.popInTurn(waiter, key, way, pop))
       if (reply !== undefined) return reply
     }
     return undefined
