@@ -232,6 +232,8 @@ describe('sentinel', () => {
         ['PSUBSCRIBE *', NO_CHANNELS],
         ['SUBSCRIBE +switch-master', ['subscribe', '+switch-master', 1]],
         ['PSUBSCRIBE [-+]sdown', ['psubscribe', '[-+]sdown', 2]],
+        // go-redis names it together with +switch-master, so a refusal would cost it both.
+        ['SUBSCRIBE +replica-reconf-done', ['subscribe', '+replica-reconf-done', 3]],
       )
     })
   })

@@ -4,7 +4,8 @@ export const MASTER_NAME = 'mymaster'
 /** The channels and patterns to which client libraries subscribe on a Sentinel. */
 const NAMES: ReadonlySet<string> = new Set([
   ...['+switch-master', 'switch-master', '+sdown', '[-+]sdown', '[-+]odown'],
-  ...['+slave', '+slave-reconf-done', '+sentinel'],
+  ...['+slave', '+slave-reconf-done', '+replica-reconf-done', '+sentinel'],
+  ...['-sdown', '+odown', '-odown', '+reboot'],
 ])
 const NAME_BYTES_MAX = Math.max(...[...NAMES].map(({ length }) => length))
 
