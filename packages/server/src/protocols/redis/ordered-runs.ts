@@ -21,7 +21,7 @@ export class OrderedRuns {
   private lastHash = IN_ORDER
   /** Whether that request has arrived while an earlier one was in progress. */
   private isPipelined = false
-  /** The newest delete of a run that has had to run by itself. */
+  /** The newest command of a run that has had to run by itself. */
   private lastAlone: Promise<Reply> = Promise.resolve(undefined)
 
   constructor(private readonly session: RespSession) {}
@@ -60,10 +60,9 @@ export class OrderedRuns {
       level: session.level,
       elsewhere: forwarderFor(session, spec, args),
     })
-    if (!DELETES.has(spec.name)) return reply
     return reply.catch((error: CassioError) => {
       if (error.code !== 'CASSIO_DISK_FULL' || error.applied !== 'none') throw error
-      // A full disk refuses a transaction's locks, but must take deletes.
+      // A full disk refuses a transaction's locks, but must take what empties a key.
       const runAlone = () => spec.run(session, args)
       this.lastAlone = this.lastAlone.then(runAlone, runAlone)
       return this.lastAlone

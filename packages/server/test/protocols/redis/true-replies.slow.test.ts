@@ -148,10 +148,11 @@ test('resp: DEL while replicas are down: needs what its consistency level says',
   }))
 
 test.each([[[0, 1, 2]], [[1, 2]]])(
-  'resp: DEL while disks %j are full: deletes, also in a pipeline',
+  'resp: disks %j are full: keys can be deleted or emptied, also in a pipeline',
   (full) =>
     withCallers({ diskReserveBytes: 8 * MIB }, async (cluster, writer) => {
       await writer.expect(['MSET a 1 b 1 c 1 d 1 e 1', 'OK'])
+      await writer.pipeline(['SET s 1', 'ZADD z 1 m', 'RPUSH l v', 'HSET h f v'])
       for (const node of full) {
         const { disk } = cluster.machine(node)
         disk.faults.quotaBytes = disk.usedBytes + 7 * MIB
@@ -162,6 +163,8 @@ test.each([[[0, 1, 2]], [[1, 2]]])(
       const caller = new Caller(await RespClient.dial(cluster), cluster)
       await caller.expect(['SET f 1', /^ERR CASSIO_/], ['DEL a', 1])
       expect(await caller.pipeline(['DEL b', 'DEL c', 'DEL d', 'DEL e'])).toEqual([1, 1, 1, 1])
+      const emptying = ['GETDEL s', 'ZREM z m', 'LTRIM l 1 0', 'HDEL h f']
+      expect(await caller.pipeline(emptying)).toEqual(['1', 1, 'OK', 1])
     }),
 )
 
