@@ -1,6 +1,13 @@
 import { forEachLimited, Sleeper } from '@cassiopeia/env'
 import type { ChangesCursor } from '@cassiopeia/protocol'
-import { cellKey, isTombstone, NO_STAMP, unpackCells, versionOf } from '@cassiopeia/protocol'
+import {
+  BoundedMap,
+  cellKey,
+  isTombstone,
+  NO_STAMP,
+  unpackCells,
+  versionOf,
+} from '@cassiopeia/protocol'
 import type { FeedPorts } from './feed'
 
 /** A polled member waits this long for a key to expire, before it answers that none has. */
@@ -10,10 +17,15 @@ const RETRY_MS = 2_000
 const MEMBERS_CHECK_MS = 2_000
 /** At most this many reported keys of one member are read at the same time. */
 const READS_MAX = 64
+/** The memory for recognizing a repeated report. It holds some 25,000 short keys. */
+const REPORTED_BYTES_MAX = 4 * 1024 * 1024
+const REPORT_OVERHEAD_BYTES = 128
 
 export interface ExpiryFeedPorts extends Pick<FeedPorts, 'timers' | 'view' | 'ask'> {
   /** Reads a key at a quorum, as `FeedReads.read`. Undefined if the key is of no interest. */
   read(key: Buffer): Promise<Buffer> | undefined
+  /** Called when an expiry may go unreported. */
+  onGap(): void
 }
 
 /**
@@ -24,12 +36,19 @@ export interface ExpiryFeedPorts extends Pick<FeedPorts, 'timers' | 'view' | 'as
  * A member knows only its own replica, which may lack the write that has renewed or deleted the
  * key. So a report counts only if a quorum has no later version. If the read fails, the report is
  * dropped: a listener may end a live session on a false report.
+ *
+ * A member that was away reports its keys late, although another replica has taken its place. So
+ * the latest reports are remembered, and their repetitions are dropped.
  */
 export class ExpiryFeed {
   /** Resolves when every member that answers has begun to report. */
   readonly started: Promise<void>
   private readonly followed = new Set<number>()
   private readonly rests = new Set<Sleeper>()
+  private readonly reported = new BoundedMap<true>({
+    weightMax: REPORTED_BYTES_MAX,
+    weigh: (_, name) => name.length + REPORT_OVERHEAD_BYTES,
+  })
   private isClosed = false
 
   constructor(
@@ -91,7 +110,10 @@ export class ExpiryFeed {
     const filter = { expired: true } as const
     const waitMs = from === undefined ? 0 : WAIT_MS
     try {
-      const { next, cells } = await this.ports.ask(seat, { filter, ...(from && { from }), waitMs })
+      const question = { filter, ...(from && { from }), waitMs }
+      const { next, cells, isCutOff } = await this.ports.ask(seat, question)
+      // A member that has restarted has a new journal, and other replicas have reported for it.
+      if (isCutOff === true && next.journal === from?.journal) this.ports.onGap()
       await this.reportConfirmed([...unpackCells(cells)])
       return next
     } catch {
@@ -101,14 +123,30 @@ export class ExpiryFeed {
 
   private async reportConfirmed(reports: readonly Buffer[]): Promise<void> {
     const confirmed: boolean[] = []
+    let hasFailed = false
+    const fail = () => {
+      hasFailed = true
+      return undefined
+    }
     const confirm = async (report: Buffer, index: number) => {
-      const current = await this.ports.read(cellKey(report, 0))?.catch(() => undefined)
+      const current = await this.ports.read(cellKey(report, 0))?.catch(fail)
       confirmed[index] = current !== undefined && confirms(current, report)
     }
     await forEachLimited(reports.values(), READS_MAX, confirm, () => this.isClosed)
     for (const [i, report] of reports.entries()) {
-      if (confirmed[i] === true && !this.isClosed) this.report(cellKey(report, 0))
+      if (confirmed[i] === true && !this.isClosed && this.isNew(report))
+        this.report(cellKey(report, 0))
     }
+    if (hasFailed && !this.isClosed) this.ports.onGap()
+  }
+
+  private isNew(report: Buffer): boolean {
+    const version = versionOf(report, 0)
+    if (version === NO_STAMP) return true
+    const name = version + cellKey(report, 0).toString('latin1')
+    if (this.reported.has(name)) return false
+    this.reported.set(name, true)
+    return true
   }
 
   private async wait(ms: number): Promise<void> {

@@ -229,17 +229,19 @@ export class Watches {
   /**
    * @param report Called with each key of the cluster that expires from now on.
    * @param levelOf The consistency level at which a key's expiry is confirmed. Undefined skips it.
+   * @param onGap Called when an expiry may go unreported.
    */
   followExpiries(
     report: (key: Buffer) => void,
     levelOf: (key: Buffer) => WatchLevel | undefined,
+    onGap: () => void,
   ): ExpiryFeed {
     this.checkOpen()
     const read = (key: Buffer) => {
       const level = levelOf(key)
       return level === undefined ? undefined : this.ports.readsAt(level).read(key)
     }
-    const feed = new ExpiryFeed({ ...this.feedPorts, read }, report, () =>
+    const feed = new ExpiryFeed({ ...this.feedPorts, read, onGap }, report, () =>
       this.expiryFeeds.delete(feed),
     )
     this.expiryFeeds.add(feed)

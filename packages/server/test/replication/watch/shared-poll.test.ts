@@ -196,6 +196,7 @@ describe('shared poll', () => {
         view,
         ask: (_, { from, waitMs }) => pair.ask('k', from, waitMs),
         read: async () => cellOf('k', '0', '1-0-0000000000000001'),
+        onGap() {},
       },
       (key) => expired.push(`${key}`),
     )

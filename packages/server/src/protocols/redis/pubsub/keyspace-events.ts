@@ -100,6 +100,7 @@ export class KeyspaceEvents {
     this.expiries ??= this.node.watches.followExpiries(
       (key) => this.publishEvent('expired', 'x', key),
       (key) => this.expiryLevelOf(key),
+      this.onGap,
     )
     this.adjustFollowers()
     const begun = [...this.followers]

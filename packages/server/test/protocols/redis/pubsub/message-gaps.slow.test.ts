@@ -102,3 +102,23 @@ test('resp: keyspace notifications have a gap: only their subscribers are discon
     await cluster.advance(1_000)
     expect(listeners.map(({ closed }) => closed)).toEqual([true, false])
   }))
+
+test.each([
+  ['another node is paused: each is reported once', [0], 12],
+  ['no quorum confirms them: the subscriber is disconnected', [0, 2], 'closed'],
+])('resp: keys expire while %s', (_, paused, seen) =>
+  withCluster(three, async (cluster) => {
+    const listener = await subscribe(cluster, '__keyevent@0__:expired')
+    const writer = await RespClient.dial(cluster, 1)
+    for (let i = 0; i < 12; i += 1) await cluster.run(writer.ask('SET', `k${i}`, 'v', 'PX', 2_000))
+    await cluster.advance(1_000)
+    for (const node of paused) cluster.pause(node)
+    await cluster.advance(8_000)
+    for (const node of paused) cluster.resume(node)
+    await cluster.advance(10_000)
+    let messages = 0
+    for (let i = 0; i < 24; i += 1) void listener.next().then(() => messages++)
+    await cluster.advance(1)
+    expect(listener.closed ? 'closed' : messages).toBe(seen)
+  }),
+)
