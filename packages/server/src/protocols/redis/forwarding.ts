@@ -81,6 +81,8 @@ export const PART_BYTES = 16
 const CHANNELS_MAX = 256
 const PUBLISHES = /publish/i
 const POPS = /^(?:b?(?:[lr]pop|[lz]mpop|zpop(?:min|max))|spop|getdel)$/
+const READS = /^(?:get|h(?:get|mget|getall|vals)|l(?:index|range)|smembers|[xz](?:rev)?range\w*)$/
+const REMOVALS = /^(?:del|unlink|hdel|ltrim|xtrim|zremrange\w+)$/
 const NO_ACK = 'NOACK'
 const ERROR_MARK = 45
 
@@ -104,7 +106,8 @@ export function forward(
 ): Promise<readonly Reply[] | undefined> | undefined {
   const { gateway, version, login, keyspace } = caller
   if (!commands.every((words) => words !== undefined)) return undefined
-  if (commands.some(isPop) && !isFar(caller, keys)) return undefined
+  const pops = commands.some(isPop) || (isTransaction && readsAndRemoves(commands))
+  if (pops && !isFar(caller, keys)) return undefined
   const channels = commands.some(mayPublish) ? gateway.channels.counts(CHANNELS_MAX) : undefined
   const named = [...watched, ...(channels ?? [])].map(([name]) => name)
   const bytes = forwardedBytes(commands.flat()) + forwardedBytes(named)
@@ -158,6 +161,16 @@ function isFar({ gateway }: Caller, keys: readonly Buffer[]): boolean {
 function isPop([name, ...args]: Words): boolean {
   const text = name!.toString('latin1')
   return POPS.test(text) || (text === 'xreadgroup' && args.some(isNoAck))
+}
+
+/** Whether commands pop in two steps, as LRANGE and then LTRIM of one key do. */
+function readsAndRemoves(commands: readonly Words[]): boolean {
+  const read = new Set<string>()
+  return commands.some(([name, key]) => {
+    const text = name!.toString('latin1')
+    if (READS.test(text)) read.add(key!.toString('latin1'))
+    return REMOVALS.test(text) && read.has(key!.toString('latin1'))
+  })
 }
 
 function isNoAck(word: Buffer): boolean {

@@ -11,32 +11,36 @@ async function dialAll(cluster: SimulatedCluster, nodes: readonly number[]) {
   return clients
 }
 
-test.each(['BLPOP q 0.1', 'BLPOP none q 0.1', 'LPOP q', 'MULTI|RPOP q|EXEC'])(
-  'resp: %s on two nodes while the third is killed: no job is lost',
-  (lines) =>
-    withCluster(three, async (cluster) => {
-      const workers = await dialAll(cluster, [1, 2, 1, 2])
-      const jobs = Array.from({ length: 40 }, (_, i) => `job-${i + 10}`)
-      for (const killMs of [60, 63, 66, 69]) {
-        await cluster.run(workers[0]!.ask('RPUSH', 'q', ...jobs))
-        const taken: unknown[] = []
-        const work = async (worker: RespClient) => {
-          for (;;) {
-            const answers = await Promise.all(lines.split('|').map((line) => ask(worker, line)))
-            const job = answers.flat().at(-1)
-            if (job === null) return
-            taken.push(job)
-          }
+test.each([
+  'BLPOP q 0.1',
+  'BLPOP none q 0.1',
+  'LPOP q',
+  'MULTI|RPOP q|EXEC',
+  'MULTI|LRANGE q 0 0|LTRIM q 1 -1|EXEC',
+])('resp: %s on two nodes while the third is killed: no job is lost', (lines) =>
+  withCluster(three, async (cluster) => {
+    const workers = await dialAll(cluster, [1, 2, 1, 2])
+    const jobs = Array.from({ length: 40 }, (_, i) => `job-${i + 10}`)
+    for (const killMs of [60, 63, 66, 69]) {
+      await cluster.run(workers[0]!.ask('RPUSH', 'q', ...jobs))
+      const taken: unknown[] = []
+      const work = async (worker: RespClient) => {
+        for (;;) {
+          const answers = await Promise.all(lines.split('|').map((line) => ask(worker, line)))
+          const job = answers.flat(2).findLast((each) => !/^(OK|QUEUED)$/.test(String(each)))
+          if (job === null || job === undefined) return
+          taken.push(job)
         }
-        const working = Promise.all(workers.map(work))
-        await cluster.advance(killMs)
-        cluster.kill(0)
-        await cluster.run(working, 60_000)
-        expect(taken.sort()).toEqual(jobs)
-        await cluster.run(cluster.restart(0))
-        await cluster.advance(1_500)
       }
-    }),
+      const working = Promise.all(workers.map(work))
+      await cluster.advance(killMs)
+      cluster.kill(0)
+      await cluster.run(working, 60_000)
+      expect(taken.sort()).toEqual(jobs)
+      await cluster.run(cluster.restart(0))
+      await cluster.advance(1_500)
+    }
+  }),
 )
 
 test.each([
