@@ -49,3 +49,13 @@ test('http: slow senders of large batches: values pass them, and they are accept
     await cluster.advance(3_000)
     expect(batches.map(({ status }) => status())).toEqual([200, 200])
   }))
+
+test('http: more values arrive than a slow disk stores within the timeout: all are stored', () =>
+  withCluster(small, async (cluster) => {
+    const puts = []
+    for (let key = 0; key < 40; key += 1) puts.push(await put(cluster, key))
+    Object.assign(cluster.machine(0).disk.faults, { slowFactor: 1_000, stallProbability: 0 })
+    for (const { send } of puts) send()
+    await cluster.advance(40_000)
+    expect(puts.map(({ status }) => status())).toEqual(puts.map(() => 204))
+  }))

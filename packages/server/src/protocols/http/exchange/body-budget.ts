@@ -16,7 +16,7 @@ import { invariant } from '@cassiopeia/protocol'
 /** The largest body that any route accepts. */
 export const BODY_BYTES_MAX: number = 32 * 1024 * 1024
 /** A body is not charged up to this size, which a waiting connection would hold anyway. */
-const FREE_BYTES = 64 * 1024
+export const FREE_BYTES: number = 64 * 1024
 
 export interface Body {
   /** Its length, or its route's limit if the length is unknown. */

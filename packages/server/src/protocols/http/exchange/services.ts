@@ -8,7 +8,8 @@ import {
 import { TimeSlices } from '../../../base/transport/time-slices'
 import { PAGE_BYTES_MAX } from '../../../replication/replica/page-reader'
 import type { NodeContext } from '../../../services/keys/node-context'
-import { type Body, BodyBudget } from './body-budget'
+import { RequestBudget } from '../../../services/keys/request-budget'
+import { type Body, BodyBudget, FREE_BYTES } from './body-budget'
 import type { Exchange } from './exchange'
 import { CallerGone } from './http-session'
 import { decodePercent, type Parameter } from './parameters'
@@ -46,6 +47,7 @@ export interface Received {
 /** What the routes share: deadlines, memory for request bodies, and paced reading of lists. */
 export class HttpServices {
   private readonly bodies: BodyBudget
+  private readonly values: RequestBudget
   private readonly slices: TimeSlices
 
   constructor(readonly node: NodeContext) {
@@ -53,8 +55,9 @@ export class HttpServices {
     // Bodies have their own memory budget, separate from the key service's budget for writes. A
     // body holds its memory for as long as its client takes to send it. With a shared budget, a few
     // slow uploads would stop all writes of the node, including those of Redis clients.
-    const { httpBodies } = node.settings.memory.limits
+    const { httpBodies, operations } = node.settings.memory.limits
     this.bodies = new BodyBudget(httpBodies)
+    this.values = new RequestBudget(operations / 2, timers, () => time.refresh())
     node.budgets.meters.add({ httpBodies: () => this.bodies.bytes })
     this.slices = new TimeSlices(timers, time, turnClock, node.transport)
   }
@@ -128,6 +131,20 @@ export class HttpServices {
       if (timeoutMs !== undefined) leftMs -= time.refresh() - sinceMs
     })
     return { body, deadlineMs: time.refresh() + leftMs }
+  }
+
+  /**
+   * Like `receive`, for a value that is written next. A small node has memory for far more bodies
+   * than writes, so large values also wait here for their turn, and not until they time out.
+   */
+  async receiveValue(exchange: Exchange, timeoutMs: number | undefined): Promise<Received> {
+    const received = await this.receive(exchange, this.node.settings.valueBytesMax, timeoutMs)
+    const { body, deadlineMs } = received
+    if (body.length <= FREE_BYTES) return received
+    await this.values.enter(body.length, timeoutMs === undefined ? undefined : deadlineMs)
+    exchange.whenOver(() => this.values.give(body.length))
+    if (exchange.isOver) throw new CallerGone()
+    return timeoutMs === undefined ? { body, deadlineMs: this.deadlineMs(undefined) } : received
   }
 }
 

@@ -112,8 +112,7 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
     async run(exchange, { consistency, timeout, ttl, json }) {
       const key = keyIn(exchange)
       const when = writeCondition(exchange, key)
-      const { valueBytesMax } = node.settings
-      const { body, deadlineMs } = await services.receive(exchange, valueBytesMax, timeout)
+      const { body, deadlineMs } = await services.receiveValue(exchange, timeout)
       const { kind, bytes } = valueIn(exchange.header('content-type'), body, jsonForm(json))
       const expiryMs = expiryAfter(ttl, node.wallMs())
       const value = { kind, bytes, expiryMs }
