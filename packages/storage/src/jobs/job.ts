@@ -86,6 +86,11 @@ export interface MergeJob extends WritingJob {
   readonly workShare: number
   readonly inputs: readonly TableRef[]
   readonly covers: readonly TableRef[]
+  /**
+   * Numbers of inputs that may stay as they are: see `kept-tables.ts`. They must belong to the run
+   * that gets the outputs. Default none.
+   */
+  readonly keepable?: readonly number[] | undefined
   readonly nowMs: number
   /** Absent when every expired cell becomes a tombstone. */
   readonly purging?: PurgeConditions | undefined
@@ -185,6 +190,8 @@ export interface MergeProgress extends Purged {
    * last report: the inputs can be removed.
    */
   readonly upTo: Position | undefined
+  /** Numbers of the inputs that are not merged, and stay. The same in all reports. Default none. */
+  readonly kept?: readonly number[]
 }
 
 export interface JobResult extends Purged {
@@ -195,6 +202,8 @@ export interface JobResult extends Purged {
   readonly bytesWritten: number
   /** The time that the job has worked, not counting its pauses. */
   readonly workedMs: number
+  /** See `MergeProgress.kept`. */
+  readonly kept?: readonly number[]
 }
 
 /** The result fields of jobs that purge no tombstones. */

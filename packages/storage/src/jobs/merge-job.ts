@@ -10,9 +10,10 @@ import {
   LOCAL_SLOTS,
 } from '@cassiopeia/protocol'
 import { Purger } from '../delete-log/purger'
+import { compareBytes } from '../memtable/key-bytes'
 import { MergeIterator } from '../merge/merge-iterator'
-import { copyKey, type Position } from '../table/position'
-import { TableKind } from '../table/table-info'
+import { type Position, positionOf } from '../table/position'
+import { type TableInfo, TableKind } from '../table/table-info'
 import type { TableWriter } from '../table/writer/table-writer'
 import {
   type JobResult,
@@ -23,6 +24,7 @@ import {
 } from './job'
 import { JobOutput } from './job-output'
 import { JobPacer } from './job-pacer'
+import { findKeptTables } from './kept-tables'
 import { MergedValues } from './merged-values'
 import { MeteredDisk } from './metered-disk'
 import { openCursors } from './open-cursors'
@@ -44,30 +46,37 @@ const TABLE_CELL_BYTES_MAX = 1024 * 1024 * 1024
  *    then releases the inputs up to that position, so a merge needs little extra space and can be
  *    interrupted at any time.
  *
+ * Inputs that the merge would only copy are left out first (`findKeptTables`). They share a run
+ * with the outputs, so an output ends before each of them.
+ *
  * @throws the disk's own errors; codes 'ESYNC', 'ECANCELED'; CASSIO_CORRUPT with the field `table`,
  * which may be an input or a cover: the store leaves that table out of the next merge.
  */
 export async function runMergeJob(job: MergeJob, context: WorkerContext): Promise<JobResult> {
   const disk = new MeteredDisk(context.disk)
   const output = new JobOutput(disk, job)
+  const keptTables = await findKeptTables(disk, job)
+  const kept = keptTables.map(({ number }) => number)
+  const merged = job.inputs.filter(({ info }) => !kept.includes(info.number))
   // Covers come first, because the merge prefers its first cursor if cells are equal. So an input's
   // cell is dropped if a cover has the same cell.
   const covers = openCursors(disk, job.directory, job.covers, 'doubling')
-  const inputs = openCursors(disk, job.directory, job.inputs, 'full')
+  const inputs = openCursors(disk, job.directory, merged, 'full')
   const merge = new MergeIterator([...covers, ...inputs])
   const values = new MergedValues(disk, job.values, output)
   try {
     const pacer = new JobPacer(context, disk, job.bytesPerSecondMax, job.workShare)
     const coverCount = covers.length
     const purger = job.purging && new Purger(disk, job.directory, job.inputs, job.purging)
-    await new DataMerge({ job, context, merge, coverCount, output, values, pacer, purger }).run()
+    const parts = { job, context, merge, coverCount, output, values, pacer, purger, keptTables }
+    await new DataMerge(parts).run()
     await output.endValues()
     const tables = await output.handOver()
     const valueFiles = output.takeValueFiles()
     const { bytesRead, bytesWritten } = disk
     const { workedMs } = pacer
     const purged = purger?.take() ?? NOTHING_PURGED
-    return { ...purged, tables, valueFiles, bytesRead, bytesWritten, workedMs }
+    return { ...purged, tables, valueFiles, bytesRead, bytesWritten, workedMs, kept }
   } catch (error) {
     await output.abandon()
     throw error
@@ -88,6 +97,8 @@ interface MergeParts {
   readonly values: MergedValues
   readonly pacer: JobPacer
   readonly purger: Purger | undefined
+  /** In the order of their cells. */
+  readonly keptTables: readonly TableInfo[]
 }
 
 /** A running merge. It awaits only when a buffer must be written or read, not for every cell. */
@@ -97,6 +108,8 @@ class DataMerge {
   private tombstones: TableWriter | undefined
   /** Set when the data table is full: the position of its last cell. */
   private fullAt: Position | undefined
+  /** The number of kept tables that lie below the merge's current cell. */
+  private keptPassed = 0
 
   private readonly job: MergeJob
   private readonly merge: MergeIterator
@@ -117,6 +130,7 @@ class DataMerge {
     let end = FIRST_LOCAL_PARTITION
     while (!merge.ended) {
       const { buffer, at } = merge
+      while (this.isAboveKept(buffer, at)) await this.passKept()
       if (merge.partition >= end) {
         // Local partitions get their own tables.
         if (this.data === undefined) await this.finishTombstones()
@@ -145,7 +159,7 @@ class DataMerge {
         } else this.add(writer, buffer, at)
         this.dataCellBytes += cellSize(buffer, at)
         const isFull = this.isFull(writer) || this.dataCellBytes >= TABLE_CELL_BYTES_MAX
-        if (isFull) this.fullAt = this.position(buffer, at)
+        if (isFull) this.fullAt = positionOf(merge)
       }
       if (writer?.wantsDrain) {
         await writer.drain()
@@ -163,10 +177,21 @@ class DataMerge {
     return writer !== undefined && writer.bytes >= this.job.settings.tableBytes
   }
 
-  private position(buffer: Buffer, at: number): Position {
+  /** Whether the next kept table lies below the merge's current cell. */
+  private isAboveKept(cell: Buffer, at: number): boolean {
+    const { keptTables } = this.parts
+    if (this.keptPassed === keptTables.length) return false
+    const { partition, key } = keptTables[this.keptPassed]!.last
+    if (this.merge.partition !== partition) return this.merge.partition > partition
     const keyAt = at + CELL_HEADER_BYTES
-    const key = copyKey(buffer, keyAt, keyAt + cellKeyLength(buffer, at))
-    return { partition: this.merge.partition, key }
+    return compareBytes(cell, keyAt, keyAt + cellKeyLength(cell, at), key, 0, key.length) > 0
+  }
+
+  /** Ends the data table, which must not span the next kept table. */
+  private async passKept(): Promise<void> {
+    const { last } = this.parts.keptTables[this.keptPassed]!
+    this.keptPassed += 1
+    if (this.data !== undefined) await this.report(last)
   }
 
   private addTombstone(writer: TableWriter, buffer: Buffer, at: number): void {
@@ -190,7 +215,9 @@ class DataMerge {
     const tables = await this.output.handOver()
     const valueFiles = this.output.takeValueFiles()
     const purged = this.parts.purger?.take() ?? NOTHING_PURGED
-    this.parts.context.progress({ ...purged, tables, valueFiles, upTo } satisfies MergeProgress)
+    const kept = this.parts.keptTables.map(({ number }) => number)
+    const progress: MergeProgress = { ...purged, tables, valueFiles, upTo, kept }
+    this.parts.context.progress(progress)
   }
 
   private async finish(): Promise<void> {

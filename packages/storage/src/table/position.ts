@@ -1,3 +1,5 @@
+import { CELL_HEADER_BYTES, cellKeyLength } from '@cassiopeia/protocol'
+
 /** A position in the order of a store: partition, then the bytes of the key. */
 export interface Position {
   readonly partition: number
@@ -7,6 +9,13 @@ export interface Position {
 /** Negative, 0 or positive when `a` comes before, is equal to, or comes after `b`. */
 export function comparePositions(a: Position, b: Position): number {
   return a.partition - b.partition || Buffer.compare(a.key, b.key)
+}
+
+/** The position of a cursor's current cell, with a copy of its key. */
+export function positionOf(cursor: { partition: number; buffer: Buffer; at: number }): Position {
+  const { partition, buffer, at } = cursor
+  const keyAt = at + CELL_HEADER_BYTES
+  return { partition, key: copyKey(buffer, keyAt, keyAt + cellKeyLength(buffer, at)) }
 }
 
 /**

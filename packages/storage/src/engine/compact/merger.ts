@@ -70,7 +70,7 @@ export class Merger {
 
   constructor(
     private readonly parts: MergerParts,
-    { inputs, outputRun, full, isLocal, moved = [] }: MergeCompaction,
+    { inputs, outputRun, full, isLocal, keepable, moved = [] }: MergeCompaction,
   ) {
     const { tables, settings, mover, gate } = parts
     const reached = isLocal ? tables.state.tables.filter(isLocalTable) : tables.state.tables
@@ -84,6 +84,7 @@ export class Merger {
       type: 'merge',
       inputs: refs,
       covers: tables.refs(covers),
+      keepable,
       workShare: this.workShare(refs),
       nowMs: passedMs(parts),
       purging: gate?.begin(inputs),
@@ -124,7 +125,9 @@ export class Merger {
     const outcome = { infos: message.tables.map(reviveTableInfo), valueFiles: message.valueFiles }
     this.written.add(outcome)
     const upTo = message.upTo === undefined ? undefined : revivePosition(message.upTo)
-    const target = { ...this.target, applied }
+    const inputs = new Set(this.target.inputs)
+    for (const table of message.kept ?? []) inputs.delete(table)
+    const target = { ...this.target, inputs, applied }
     this.installed = this.installed.then(async () => {
       if (message.purged > 0) await this.admit(message)
       await tables.edit(
