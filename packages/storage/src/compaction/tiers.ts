@@ -1,3 +1,4 @@
+import { sumOf } from '@cassiopeia/protocol'
 import { comparePositions, type Position } from '../table/position'
 
 /** Sorted runs are of similar size if the largest is at most this many times the smallest. */
@@ -15,15 +16,34 @@ export function pickTier<Run>(
   sizeOf: (run: Run) => number,
 ): Run[] | undefined {
   const ascending = smallest(runs, runs.length, sizeOf)
-  for (let from = 0; from + tierRuns <= ascending.length; from += 1) {
-    const limit = sizeOf(ascending[from]!) * SIMILAR_FACTOR
-    let to = from
-    while (to < ascending.length && sizeOf(ascending[to]!) <= limit) to += 1
-    // Add all smaller runs: they cost little, and reads search fewer runs afterwards.
-    if (to - from >= tierRuns) return ascending.slice(0, to)
+  const sizes = ascending.map(sizeOf)
+  let count = endOfTier(sizes, tierRuns)
+  if (count === 0) {
+    if (runs.length <= runsMax) return undefined
+    count = Math.max(tierRuns, runs.length - runsMax + 1)
   }
-  if (runs.length <= runsMax) return undefined
-  return ascending.slice(0, Math.max(tierRuns, runs.length - runsMax + 1))
+  // If the output would complete the next tier, merge that tier too, instead of writing it twice.
+  for (;;) {
+    const output = sumOf(sizes.slice(0, count), (size) => size)
+    const afterwards = [output, ...sizes.slice(count)].sort((a, b) => a - b)
+    const next = endOfTier(afterwards, tierRuns)
+    if (next <= afterwards.indexOf(output)) return ascending.slice(0, count)
+    count += next - 1
+  }
+}
+
+/**
+ * The number of runs up to the end of the first full tier; 0 if there is none. The count includes
+ * all smaller runs: they cost little, and reads search fewer runs afterwards.
+ */
+function endOfTier(ascending: readonly number[], tierRuns: number): number {
+  for (let from = 0; from + tierRuns <= ascending.length; from += 1) {
+    const limit = ascending[from]! * SIMILAR_FACTOR
+    let to = from
+    while (to < ascending.length && ascending[to]! <= limit) to += 1
+    if (to - from >= tierRuns) return to
+  }
+  return 0
 }
 
 /** The `count` smallest runs, smallest first. Runs of equal size keep their order. */

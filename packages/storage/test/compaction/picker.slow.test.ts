@@ -97,6 +97,11 @@ const [wide] = runs([100, 100, 100]) as [DataRun]
 const living = (run: DataRun) => series(run, 900, 1_400)
 const CASES: readonly Case[] = [
   {
+    name: 'a tier whose output would complete the next tier',
+    given: { runs: runs(1_000, 30, 4, 4, 4, 1, 1, 1, 1) },
+    picked: merge([60, 70, 80, 90, 30, 40, 50], 'new', false),
+  },
+  {
     name: 'a compressed run, smaller on disk than the one above it',
     given: { runs: withBottom(compressed, 100, 60) },
     picked: undefined,
