@@ -15,8 +15,9 @@ import { CallerGone } from './http-session'
 import { decodePercent, type Parameter } from './parameters'
 
 /**
- * A waiting body of HTTP/2 is refused if no body has advanced for this long. Its unread bytes may
- * have paused the connection of a body that it waits for: see `Http2Backlog`.
+ * A waiting body of HTTP/2 is refused if no body has advanced for this long, and no complete one
+ * will free memory. Its unread bytes may have paused the connection of a body that it waits for:
+ * see `Http2Backlog`.
  */
 const STANDSTILL_MS = 5_000
 const TIMEOUT_MAX_MS = 600_000
@@ -49,6 +50,8 @@ export class HttpServices {
   private readonly bodies: BodyBudget
   private readonly values: RequestBudget
   private readonly slices: TimeSlices
+  /** The bodies that have arrived, and hold memory until their requests end. */
+  private readonly complete = new Set<Body>()
 
   constructor(readonly node: NodeContext) {
     const { timers, time, turnClock } = node.transport
@@ -107,6 +110,7 @@ export class HttpServices {
     let bytes = 0
     let endWait = (_error?: Error) => {}
     exchange.whenOver(() => {
+      this.complete.delete(charged)
       this.bodies.release(charged)
       endWait(new CallerGone())
     })
@@ -118,7 +122,8 @@ export class HttpServices {
       const refuse = () => endWait(noMemory())
       let timer: Timer | undefined
       const watch = ({ changes } = this.bodies) => {
-        const check = () => (this.bodies.changes > changes ? watch() : refuse())
+        const check = () =>
+          this.bodies.changes > changes || this.complete.size > 0 ? watch() : refuse()
         timer = timers.after(STANDSTILL_MS, check)
       }
       if (timeoutMs !== undefined) timer = timers.after(Math.max(0, leftMs), refuse)
@@ -130,6 +135,7 @@ export class HttpServices {
       if (error !== undefined) throw error
       if (timeoutMs !== undefined) leftMs -= time.refresh() - sinceMs
     })
+    if (charged.heldBytes > 0) this.complete.add(charged)
     return { body, deadlineMs: time.refresh() + leftMs }
   }
 
