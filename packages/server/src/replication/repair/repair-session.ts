@@ -71,10 +71,12 @@ export class RepairSession {
 
   private async compareAll(all: readonly Work[]): Promise<void> {
     const { context } = this
-    // A partition with only one replica is equal by definition.
-    await this.agree(all.filter(({ others }) => others.length === 0))
-    const works = all.filter(({ others }) => others.length > 0)
-    if (context.plan.paged === undefined) {
+    const isPaged = context.plan.paged !== undefined
+    // A single replica is equal by definition. A full comparison still reads it, to find damage.
+    const isRead = ({ others, isFull }: Work) => others.length > 0 || (isPaged && isFull)
+    await this.agree(all.filter((work) => !isRead(work)))
+    const works = all.filter(isRead)
+    if (!isPaged) {
       await this.repeat(new WholeComparison(context, this.paging), works)
       return
     }
