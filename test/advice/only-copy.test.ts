@@ -33,3 +33,24 @@ for (const isTyped of [true, false]) {
     expect(keys.length - operator.keys.length).toBeLessThan(10)
   })
 }
+
+for (const stop of ['stops', 'is killed a minute later']) {
+  Operator.test(
+    `the commit log is deleted, and the only node ${stop}: nothing is lost`,
+    { nodes: 1, flags: '--sync periodic' },
+    async (operator) => {
+      const disk = operator.disk(0)
+      // A flush would leave so large a value in the log.
+      const large = 'x'.repeat(100_000)
+      await operator.withClient((client) => client.set('large', large))
+      for (const path of disk.paths()) if (path.endsWith('.log')) disk.unlink(path)
+      await operator.withClient((client) => client.set('later', 1))
+      if (stop === 'stops') await operator.machines[0]!.node!.close()
+      else await operator.simulation.sleep(65_000)
+      await operator.start(0)
+      expect(operator.machines[0]!.refusals).toEqual([])
+      const values = await operator.withClient((client) => client.getMany(['large', 'later']))
+      expect(values).toEqual([large, 1])
+    },
+  )
+}

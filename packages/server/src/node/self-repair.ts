@@ -23,7 +23,10 @@ const ONLY_COPY_RECORDS_EVERY_MS = 60_000
 
 export interface SelfRepairParts {
   readonly check: DirectoryCheck
-  readonly store: Pick<CellStore, 'distrust' | 'damagedFiles' | 'damagedPartitions' | 'isDiskLow'>
+  readonly store: Pick<
+    CellStore,
+    'distrust' | 'damagedFiles' | 'damagedPartitions' | 'isDiskLow' | 'flushIfLogMissing'
+  >
   readonly local: Pick<LocalReplica, 'distrusted'>
   readonly repairState: Pick<RepairState, 'leave' | 'incompletePartitions'>
   readonly calls: Pick<PeerCalls, 'call'>
@@ -127,16 +130,22 @@ export class SelfRepair {
     this.hasBlockDamage = true
   }
 
-  /** Writes damaged record files again from memory. Never rejects. */
+  /** Writes damaged record files, and the cells of a deleted log, from memory. Never rejects. */
   checkRecords(): Promise<void> {
     if (this.isClosed) return this.checking
     const { disk, logger } = this.parts.check.ports
-    this.checking = this.checking.then(() =>
-      restoreRecords(disk, (path, damage, failure) => {
+    this.checking = this.checking.then(async () => {
+      await restoreRecords(disk, (path, damage, failure) => {
         const outcome = failure ? `cannot be written: ${messageOf(failure)}` : 'was written again'
         logger.error(`a damaged file ${outcome}`, { path, damage, advice: 'Check the disk.' })
-      }),
-    )
+      })
+      await this.parts.store
+        .flushIfLogMissing((path) => {
+          logger.error('a file of the commit log was deleted; memtables are flushed', { path })
+        })
+        // The store reports a failed flush, and the next check tries again.
+        .catch(() => {})
+    })
     return this.checking
   }
 

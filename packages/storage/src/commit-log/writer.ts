@@ -5,6 +5,7 @@ import {
   type Timer,
   type Timers,
   type Usage,
+  unlessMissing,
 } from '@cassiopeia/env'
 import { invariant } from '@cassiopeia/protocol'
 import { segmentName } from '../file-names'
@@ -251,6 +252,17 @@ export class LogWriter {
     return this.sealed
       .filter(({ number }) => number >= first)
       .map(({ number }) => this.pathOf(number))
+  }
+
+  /** Returns the path of the first segment that is needed, but no longer in the directory. */
+  async findMissing(): Promise<string | undefined> {
+    const segments = this.sizesOf(this.first, Number.POSITIVE_INFINITY)
+    const names = (await unlessMissing(this.ports.disk.list(this.settings.directory))) ?? []
+    // A flush may have raised `first` meanwhile.
+    const missing = segments.find(
+      ({ number }) => number >= this.first && !names.includes(segmentName(number)),
+    )
+    return missing && this.pathOf(missing.number)
   }
 
   /**

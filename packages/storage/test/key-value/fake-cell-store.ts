@@ -286,6 +286,8 @@ export class FakeCellStore implements CellStore {
 
   observe(): void {}
 
+  async flushIfLogMissing(): Promise<void> {}
+
   damagedFiles(): string[] {
     return []
   }

@@ -63,6 +63,7 @@ export interface FlusherParts {
   readonly segments: (from: number, to: number) => readonly SegmentSize[]
   /** Makes everything in the log durable. */
   readonly syncLog: () => Promise<void>
+  readonly findMissingSegment: () => Promise<string | undefined>
   /** Called synchronously when the store replaces a memtable by the tables of `outcome`. */
   readonly onSwapped: (mem: MemtableWithLog, outcome: JobOutcome) => void
   /** Called when the log segments below `logFirst` are no longer needed. */
@@ -241,6 +242,8 @@ export class Flusher {
     workShare: number,
   ): Promise<JobOutcome & { restedMs: number }> {
     const { settings, directory, tables, clock, worker, timers, staging } = this.parts
+    // A table must not refer to values in a segment that was deleted.
+    if (mem.locations.count > 0 && (await this.parts.findMissingSegment())) mem.locations.clear()
     const job: FlushJob = {
       type: 'flush',
       workShare,
