@@ -20,6 +20,11 @@ const TURNS_MAX = 2
 const CUT_OFF_BEATS = 3
 /** `onCutOff` is repeated once after this many, for clients that other nodes have sent back. */
 const CUT_OFF_AGAIN_BEATS = 15
+/**
+ * A named node that seems down is withheld from clients for this many heartbeats, which is enough
+ * for a new claim. Version 5 of node-redis would try to connect to a dead node for ever.
+ */
+const DOUBT_BEATS = 15
 /** Whether a node can serve is judged by at most this many partitions. */
 const SAMPLE_PARTITIONS = 256
 
@@ -66,6 +71,8 @@ export class NamedNode {
   private fitBeats = 0
   private unservedBeats = 0
   private vacantBeats = 0
+  /** For how many heartbeats in a row the named node has seemed down. */
+  private downBeats = 0
 
   constructor(readonly facts: NamedNodeFacts) {}
 
@@ -76,7 +83,8 @@ export class NamedNode {
     if (!this.isWanted && !this.serves(view)) return undefined
     this.isWanted = true
     this.rename(view)
-    return this.isCutOff || this.named < 0 ? undefined : this.named
+    if (this.isCutOff || this.named < 0) return undefined
+    return this.isUp(view, this.named) || this.downBeats >= DOUBT_BEATS ? this.named : undefined
   }
 
   /** The seats that stand for the machines of this datacenter, in order. */
@@ -116,6 +124,7 @@ export class NamedNode {
     const view = this.facts.view()
     if (!this.isWanted || view === undefined) return false
     this.beats += 1
+    this.downBeats = this.named < 0 || this.isUp(view, this.named) ? 0 : this.downBeats + 1
     this.unservedBeats = this.serves(view) ? 0 : this.unservedBeats + 1
     if ([CUT_OFF_BEATS, CUT_OFF_AGAIN_BEATS].includes(this.unservedBeats)) this.onCutOff()
     const own = view.ownIndex
@@ -152,7 +161,9 @@ export class NamedNode {
     else if (this.unservedBeats === 0) {
       this.named = this.machines(view).find((each) => !this.findsDown(view, each)) ?? -1
     }
-    if (before >= 0 && this.named >= 0 && this.named !== before) this.onSwitch(before, this.named)
+    if (this.named === before) return
+    this.downBeats = 0
+    if (before >= 0 && this.named >= 0) this.onSwitch(before, this.named)
   }
 
   /** Whether the present claim has ended. */

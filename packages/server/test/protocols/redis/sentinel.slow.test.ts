@@ -117,6 +117,18 @@ describe('sentinel', () => {
     })
   }
 
+  test('sentinel: the named node has just been killed: no node sends a client there', async () => {
+    await withCluster({ nodes: 3, seed: 1 }, async (cluster) => {
+      const [named, ...others] = await settled(cluster)
+      cluster.kill(named!)
+      for (let ms = 0; ms < FAILOVER_MS; ms += 100) {
+        await cluster.advance(ms === 0 ? 5 : 100)
+        expect(await namedBy(cluster, others)).not.toContain(cluster.contactPoints[named!])
+      }
+      await agreed(cluster, others)
+    })
+  })
+
   test('sentinel: one link of the named node is broken: the name stays', async () => {
     await withCluster({ nodes: 3, seed: 1 }, async (cluster) => {
       const [named, second, third] = await settled(cluster)

@@ -114,7 +114,7 @@ function aboutMaster(
       const seat = gateway.node.namedNode.ask()
       if (seat !== undefined) return answer(gateway, seat)
       // After an error, clients ask their next Sentinel.
-      const text = `MASTERDOWN ${CANNOT_SERVE}, or none accepts writes: ask another Sentinel`
+      const text = `MASTERDOWN ${CANNOT_SERVE}, or finds no master: ask another Sentinel`
       throw new ReplyError(text, 'CASSIO_UNAVAILABLE')
     },
   }
