@@ -206,7 +206,7 @@ describe('digest job', () => {
       const running = world.run<DigestResult>(job([table], [1]))
       world.worker.cancel()
       await expect(running).rejects.toMatchObject({ code: 'ECANCELED' })
-      world.node.disk.faults.failCall(world.node.disk.ioCalls + 3, 'EIO')
+      world.node.disk.faults.failCall(world.node.disk.ioCalls + 3, 'EIO', { permanent: true })
       await expect(world.run(job([table], [1]))).rejects.toMatchObject({ code: 'EIO' })
     })
   })
