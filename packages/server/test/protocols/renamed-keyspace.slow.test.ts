@@ -1,5 +1,6 @@
 import type { KeyspaceEdit } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '../../src'
+import { KeyService } from '../../src/services/keys/key-service'
 import { AccessWorld } from '../cluster/access/support'
 import { connectClient, withCluster } from '../node/support'
 import { WireClient } from '../node/wire-client'
@@ -126,9 +127,17 @@ describe('renamed keyspace', () => {
         late.onWritten = (...given: unknown[]) => held.push(() => requester.onWritten(...given))
         Object.getPrototypeOf(writes).put.call(writes, late, ...rest)
       }
+      // DEL makes atomic changes instead.
+      const { update } = KeyService.prototype
+      const updates = jest.spyOn(KeyService.prototype, 'update')
+      updates.mockImplementation(async function (this: KeyService, ...given) {
+        const reply = await update.apply(this, given)
+        return new Promise((resolve) => held.push(() => resolve(reply)))
+      })
       const answer = caller.client.ask(name, ...args)
       await cluster.advance(200)
       delete writes.put
+      updates.mockRestore()
       await replaceShop(cluster)
       for (const report of held) report()
       expect(String(await cluster.run(answer))).toEqual(REFUSED)
