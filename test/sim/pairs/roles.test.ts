@@ -142,15 +142,18 @@ test('roles: a leader is cut off as it continues from a newer map: it leads alon
   await stage.run(async () => {
     lanes.kill(2)
     await stage.sleep(6_000)
+    const [copy] = stage.copy(1)
     await revoke(stage)
     await stage.sleep(2_000)
     for (const machine of [0, 1]) lanes.kill(machine)
-    for (const machine of [0, 1]) stage.accept(machine)
-    await Promise.all([stage.lose(0, 0, 'raft'), stage.lose(1, 0, 'raft'), lanes.startLane(2, 0)])
+    // Most voters keep a state, so their logs count. Only the map of node 0 has the revocation.
+    putBack(stage.disk(1), copy!)
     const recover = jest.spyOn(Authority.prototype, 'recover')
+    await Promise.all([stage.lose(0, 0, 'raft'), lanes.startLane(1, 0), lanes.startLane(2, 0)])
     await stage.until(() => recover.mock.calls.length > 0, 0.1)
     const { members, voters } = recover.mock.calls[0]![0]
     recover.mockRestore()
+    expect(voters).toHaveLength(1)
     const { address } = members.find(({ id }) => id === voters[0])!
     const leader = lanes.cluster.contactPoints.indexOf(address)
     lanes.cluster.partition([[leader], [0, 1, 2].filter((each) => each !== leader)])
