@@ -39,9 +39,10 @@ describe('resp: errors', () => {
         const isStopping = 'ERR CASSIO_CLOSED the node is stopping'
         const both = [isStopping, `${isStopping}; it may have been applied`]
         const told = new Set<string>()
-        for (let afterMs = 0; afterMs < 10; afterMs += 1) {
-          const client = await RespClient.dial(cluster, 0, `client-${afterMs}`)
-          const asked = client.ask('INCR', `n${afterMs}`)
+        let afterMs = 0
+        for (let i = 0; i < 20; i += 1) {
+          const client = await RespClient.dial(cluster, 0, `client-${i}`)
+          const asked = client.ask('INCR', `n${i}`)
           await cluster.advance(afterMs)
           // A node that stops waits a while for what is in flight.
           const setPace = (factor: number) => {
@@ -54,10 +55,12 @@ describe('resp: errors', () => {
           setPace(1)
           await cluster.advance(60_000)
           const isOpen = /^(no error|closed$|.* it may have been applied$)/.test(answer)
-          const found = await cluster.run(other.ask('GET', `n${afterMs}`))
+          const found = await cluster.run(other.ask('GET', `n${i}`))
           expect([answer, isOpen || found]).toEqual([answer, isOpen || null])
           told.add(answer)
           if (!IS_DEEP && both.every((each) => told.has(each))) break
+          // The outcome is open only for a moment, so approach that time from both sides.
+          afterMs += answer === isStopping ? 1 : -0.3
           await cluster.run(cluster.restart(0))
           await cluster.advance(3_000)
         }

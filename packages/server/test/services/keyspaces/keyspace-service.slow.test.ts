@@ -92,11 +92,13 @@ it('keyspaces: the answer to a purge is lost: its repetition spares the next one
   const nodes = [0, 1, 2].map((index) => cluster.node(index))
   await create('suite')
   const { call } = PeerCalls.prototype
+  type Edit = { edit: { action: string } }
   let isLost = false
   const calls = jest.spyOn(PeerCalls.prototype, 'call')
   calls.mockImplementation(async function (this: PeerCalls, ...args) {
     const answer = await call.apply(this, args)
-    if (args[1] !== 'keyspace-edit' || isLost) return answer
+    const isPurge = args[1] === 'keyspace-edit' && (args[2] as Edit).edit.action === 'drop'
+    if (!isPurge || isLost) return answer
     isLost = true
     await client.keyspaces.create('suite')
     await client.keyspace('suite').set('a', 1)
