@@ -11,7 +11,7 @@ const COUNTS = {
   get: { messages: 3, socketWrites: 0.46, syncs: 0, timers: 0.07, promises: 0.3, heapKib: 12.5 },
   increment: {
     messages: 7,
-    socketWrites: 0.96,
+    socketWrites: 0.8,
     syncs: 0.58,
     timers: 0.08,
     promises: 36,
