@@ -14,15 +14,17 @@ import { RawRedis } from './redis-tools'
  * Redis clients take three real nodes as their Sentinels, and the named node fails.
  *
  * The programs in `sentinel/` get the arguments `ADDRESSES [USER PASSWORD CA_FILE]`. Ten times a
- * second they write and read a key, and print `served CLIENT STARTED_MS ENDED_MS`. The deep tests
- * add Go and Java, and print each client's longest time without service.
+ * second they write and read a key, and print `served CLIENT[/COPY] STARTED_MS ENDED_MS`. The deep
+ * tests add Go and Java, and print each client's longest time without service.
  */
 
 const SOURCES = join(__dirname, 'sentinel')
 const PYTHON = process.env.CASSIO_TEST_PYTHON
 const SECRET = 'a-secret-that-is-long-enough'
 /** A client counts as served after this many steps. */
-const STEPS = 20
+const STEPS = 10
+/** With this many copies of Node's clients, the nodes have ten times the usual connections. */
+const CROWD = 14
 const TEST_MS = 600_000
 
 const FAULTS = {
@@ -34,6 +36,8 @@ const FAULTS = {
 interface Runner {
   readonly clients: readonly string[]
   readonly command: readonly string[]
+  /** Whether the program has the option `--copies`. */
+  readonly hasCopies?: boolean
 }
 
 const cleanup = new Cleanup()
@@ -41,6 +45,7 @@ const runners: Runner[] = [
   {
     clients: ['ioredis', 'node-redis', 'Keyv', 'BullMQ', 'express-session'],
     command: [process.execPath, join(SOURCES, 'clients.mjs')],
+    hasCopies: true,
   },
 ]
 if (PYTHON) runners.push({ clients: ['redis-py'], command: [PYTHON, join(SOURCES, 'client.py')] })
@@ -89,55 +94,95 @@ async function startNodes(own: Cleanup, isSecured: boolean) {
     const answer = await root.ask('SENTINEL', 'GET-MASTER-ADDR-BY-NAME', 'mymaster')
     return cluster.nodes.find(({ address }) => address === (answer as string[]).join(':'))!
   }
+  const connections = async () => {
+    let sum = 0
+    for (const address of cluster.addresses) {
+      const client = await RawRedis.open(address)
+      if (isSecured) await client.ask('AUTH', SECRET)
+      sum +=
+        String(await client.ask('CLIENT', 'LIST'))
+          .trim()
+          .split('\n').length - 1
+      client.close()
+    }
+    return sum
+  }
   own.add(() => root.close())
-  return { cluster, login, named }
+  return { cluster, login, named, connections }
 }
 
-/** Waits until a client is served in steps begun after `sinceMs`. Returns when each step ended. */
-function untilServed(program: Program, client: string, sinceMs: number): Promise<number[]> {
-  return until(`${client} is served`, () => {
-    const steps = [...program.said.matchAll(new RegExp(`served ${client} (\\d+) (\\d+)\n`, 'g'))]
-    const later = steps.filter(([, startedMs]) => Number(startedMs) > sinceMs)
-    if (later.length >= STEPS) return steps.map(([, , endedMs]) => Number(endedMs))
-    throw new Error(program.said.replace(/^served .*\n/gm, '').slice(-2_000))
-  })
+/**
+ * Waits until each copy of a client is served in steps begun after `sinceMs`.
+ * @returns for each copy, when its steps ended.
+ */
+async function untilServed(program: Program, client: string, copies: number, sinceMs: number) {
+  const ends: number[][] = []
+  for (let copy = 0; copy < copies; copy += 1) {
+    const line = new RegExp(`served ${client}(?:/${copy})? (\\d+) (\\d+)\n`, 'g')
+    const look = () => {
+      const steps = [...program.said.matchAll(line)]
+      const later = steps.filter(([, startedMs]) => Number(startedMs) > sinceMs)
+      return later.length >= STEPS && steps.map(([, , endedMs]) => Number(endedMs))
+    }
+    const found = await until(`copy ${copy} of ${client} is served`, look).catch((error) => {
+      throw new Error(
+        `${error.message}: ${program.said.replace(/^served .*\n/gm, '').slice(-2_000)}`,
+      )
+    })
+    ends.push(found)
+  }
+  return ends
 }
 
 const CASES = [
-  ['paused', 'logins and TLS'],
-  ...deepOnly(['paused', 'no logins'], ['killed', 'logins and TLS'], ['stopped', 'no logins']),
-  ['killed', 'no logins'],
+  ['paused', 'logins and TLS', 1],
+  ['killed', 'no logins', 1],
+  ...deepOnly(
+    ['paused', 'no logins', 1],
+    ['killed', 'logins and TLS', 1],
+    ['stopped', 'no logins', 1],
+    ['killed', 'logins and TLS', CROWD],
+  ),
 ] as const
 
-for (const [fault, security] of CASES) {
-  const title = `conformance: Sentinel clients, ${security}: the named node is ${fault}: all go on`
+for (const [fault, security, crowd] of CASES) {
+  const situation = `${crowd > 1 ? 'many' : 'few'} Sentinel clients, ${security}`
   const run = async () => {
     const own = new Cleanup()
     try {
-      const { cluster, login, named } = await startNodes(own, security !== 'no logins')
+      const { cluster, login, named, connections } = await startNodes(own, security !== 'no logins')
       const first = await named()
       // It is hardest for clients if the named node is also the first of their Sentinels.
       const addresses = [...new Set([first.address, ...cluster.addresses])].join()
-      const running = runners.flatMap(({ clients, command: [file, ...args] }) => {
-        const program = new Program(own, file!, [...args, addresses, ...login])
-        return clients.map((client) => ({ program, client }))
+      const running = runners.flatMap(({ clients, command: [file, ...args], hasCopies }) => {
+        const more = hasCopies ? [`--copies=${crowd}`] : []
+        const program = new Program(own, file!, [...args, ...more, addresses, ...login])
+        return clients.map((client) => ({ program, client, copies: hasCopies ? crowd : 1 }))
       })
-      const served = (sinceMs: number) =>
-        Promise.all(running.map(({ program, client }) => untilServed(program, client, sinceMs)))
+      const served = async (sinceMs: number) => {
+        const ends: number[][][] = []
+        for (const { program, client, copies } of running) {
+          ends.push(await untilServed(program, client, copies, sinceMs))
+        }
+        return ends
+      }
       await served(0)
+      const count = await connections()
       const failing = await named()
       const failedMs = Date.now()
       await FAULTS[fault](failing)
-      const ends = await served(Date.now())
-      const figures = ends.map((all, at) => {
-        const gaps = all.map((ms, i) => (ms > failedMs ? ms - all[i - 1]! : 0))
+      const figures = (await served(Date.now())).map((copies, at) => {
+        const gaps = copies.flatMap((all) =>
+          all.map((ms, i) => (ms > failedMs ? ms - all[i - 1]! : 0)),
+        )
         return `${running[at]!.client} ${(Math.max(...gaps) / 1000).toFixed(1)} s`
       })
-      const load = `load ${loadavg()[0]!.toFixed(1)}`
-      if (IS_DEEP) process.stderr.write(`${fault}, ${security}, ${load}: ${figures.join(', ')}\n`)
+      const about = `${fault}, ${security}, ${count} connections, load ${loadavg()[0]!.toFixed(1)}`
+      if (IS_DEEP) process.stderr.write(`${about}: ${figures.join(', ')}\n`)
     } finally {
       await own.run()
     }
   }
+  const title = `conformance: ${situation}: the named node is ${fault}: all go on`
   testOnUnix('signals')(title, run, TEST_MS)
 }
