@@ -3,10 +3,11 @@
  * some commands in flight, as a program's shared connection does.
  *
  *   npm run bench -- pipelines [--repository DIRECTORY] [--simulated] [--small] [--turns 5]
- *     [--only NAME,NAME] [--full-order]
+ *     [--only NAME,NAME] [--full-order] [--shorten FACTOR]
  *
  * `--repository` names another built version, and the clusters take turns. `--simulated` measures
- * virtual time, which other work on the machine cannot disturb.
+ * virtual time, which other work on the machine cannot disturb. On a busy machine, real nodes need
+ * many short turns: `--turns 31 --shorten 5`.
  */
 const { once } = require('node:events')
 const { connect } = require('node:net')
@@ -22,6 +23,7 @@ const { values } = parseArgs({
     simulated: { type: 'boolean', default: false },
     small: { type: 'boolean', default: false },
     turns: { type: 'string', default: '5' },
+    shorten: { type: 'string' },
     only: { type: 'string' },
     'full-order': { type: 'boolean', default: false },
   },
@@ -95,7 +97,9 @@ async function measure(subject, name, turn) {
   const { commands, depth, count, stored } = LOADS[name]
   const keys = []
   const newKey = () => keys[keys.push(`${name}:${turn}:${keys.length}`) - 1]
-  const length = Math.ceil(count / (values.small ? 100 : values.simulated ? 5 : 1))
+  const length = Math.ceil(
+    count / Number(values.shorten ?? (values.small ? 100 : values.simulated ? 5 : 1)),
+  )
   const lines = Array.from({ length }, (_, i) =>
     commands[i % commands.length].replaceAll('$', newKey),
   )
@@ -166,7 +170,10 @@ async function compare(subjects) {
       const [rate, micros] = ['rate', 'micros'].map((what) => median(all.map((each) => each[what])))
       return `${Math.round(rate)} a second, ${Math.round(micros)} µs of processor time each`
     })
-    console.log(`${name}: ${texts.join('; the other version: ')}`)
+    // Neighbouring turns meet the same disturbances, so their ratio is steadier than either rate.
+    const ratios = results[1]?.map(({ rate }, turn) => results[0][turn].rate / rate)
+    const ratio = ratios ? `; median ratio of rates ${median(ratios).toFixed(2)}` : ''
+    console.log(`${name}: ${texts.join('; the other version: ')}${ratio}`)
   }
 }
 
