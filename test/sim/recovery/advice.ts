@@ -4,7 +4,7 @@ import type { MembersRequest } from '@cassiopeia/protocol'
 export type Step =
   | { readonly verb: 'touch'; readonly path: string }
   | { readonly verb: 'recover'; readonly epoch: number | true; readonly isElsewhere: boolean }
-  | { readonly verb: 'salvage'; readonly directory: string }
+  | { readonly verb: 'salvage'; readonly directory: string; readonly withSetAside: boolean }
   | { readonly verb: 'empty' }
   | { readonly verb: 'members'; readonly change: MembersRequest }
   | { readonly verb: 'repair' }
@@ -19,7 +19,8 @@ const IF_LOST = /^If [^,]*(lost for good|data is lost|lost its data|disk fails),
  */
 export function stepsOf(advice: string, address: string, isLost: boolean): Step[] {
   const sentences = advice.split(/(?<=\.) (?=[A-Z])/)
-  return sentences
+  const isLater = (sentence: string) => sentence.includes('after the next start')
+  return [...sentences.filter((each) => !isLater(each)), ...sentences.filter(isLater)]
     .filter((sentence) => isLost || !IF_LOST.test(sentence))
     .flatMap((sentence) => stepsOfSentence(sentence.replace('=NEW', `=${address}`)))
 }
@@ -29,7 +30,8 @@ function stepsOfSentence(sentence: string): Step[] {
   const path = /touch (\S*[^\s.,])/.exec(sentence)?.[1]
   if (path) steps.push({ verb: 'touch', path })
   const directory = /cassio salvage (\S*[^\s.,])/.exec(sentence)?.[1]
-  if (directory) steps.push({ verb: 'salvage', directory })
+  const withSetAside = sentence.includes('--set-aside')
+  if (directory) steps.push({ verb: 'salvage', directory, withSetAside })
   const recover = /with --recover(?: (\d+))?/.exec(sentence)
   if (recover) {
     const isElsewhere = sentence.includes('restart another')

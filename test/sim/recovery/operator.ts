@@ -72,9 +72,9 @@ export class Operator {
 
   async follow(task: Task): Promise<void> {
     this.report.note(`node ${task.node}, ${task.source}: ${task.message} // ${task.advice}`)
-    // Steps that restart the node are alternatives. The operator tries the first.
+    // Steps that restart the node are alternatives, except a later salvage. The first is tried.
     const [first, ...rest] = task.steps
-    const further = rest.filter(({ verb }) => verb === 'members' || verb === 'repair')
+    const further = rest.filter(({ verb }) => ['members', 'repair', 'salvage'].includes(verb))
     for (const step of [first!, ...further]) {
       this.report.followed.push(step.verb)
       await this.take(step, task).catch(({ message, advice }: CassioError) => {
@@ -113,7 +113,7 @@ export class Operator {
         // The command is a process of its own on the node's machine.
         await machines.stop(node, 'kill')
         const ports = cluster.machine(node).restart()
-        await salvageNode(step.directory, { withSetAside: false }, ports)
+        await salvageNode(step.directory, { withSetAside: step.withSetAside }, ports)
         return this.restart(node)
       }
       case 'recover': {
