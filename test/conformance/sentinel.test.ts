@@ -142,6 +142,7 @@ const CASES = [
     ['killed', 'logins and TLS', 1],
     ['stopped', 'no logins', 1],
     ['killed', 'logins and TLS', CROWD],
+    ['paused', 'logins and TLS', CROWD],
   ),
 ] as const
 
