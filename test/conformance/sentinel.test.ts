@@ -136,8 +136,8 @@ async function untilServed(program: Program, client: string, copies: number, sin
 
 const CASES = [
   ['paused', 'logins and TLS', 1],
-  ['killed', 'no logins', 1],
   ...deepOnly(
+    ['killed', 'no logins', 1],
     ['paused', 'no logins', 1],
     ['killed', 'logins and TLS', 1],
     ['stopped', 'no logins', 1],
