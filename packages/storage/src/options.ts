@@ -77,7 +77,7 @@ export interface StoreOptions {
   readonly blockBytes?: number | undefined
   /**
    * Compaction starts another table above this size. 4 KiB to 1 GiB; default 0: a 32nd of the
-   * merged bytes, at least 2 MiB.
+   * merged bytes, at least 2 to 8 MiB by the store's size.
    */
   readonly tableBytes?: number | undefined
   /**

@@ -16,6 +16,11 @@ const NUMBERS_PER_JOB = 1_000_000
  */
 const TABLES_PER_MERGE = 32
 const TABLE_BYTES_MIN = 2 * 1024 * 1024
+/**
+ * Smaller merges write tables as large as a merge of all data, up to this size. Each table costs
+ * several syncs and a new manifest, but larger ones raise the disk space that is kept for merges.
+ */
+const SMALL_MERGE_TABLE_BYTES_MAX = 8 * 1024 * 1024
 const TABLE_BYTES_MAX = 1024 * 1024 * 1024
 
 export interface OutputParts {
@@ -36,7 +41,9 @@ export function outputSettings(
   refs: readonly TableRef[],
   compression: BlockCompression,
 ): OutputSettings {
-  const share = Math.ceil(sizeOf(refs) / TABLES_PER_MERGE)
+  const shareOf = (some: readonly TableRef[]) => Math.ceil(sizeOf(some) / TABLES_PER_MERGE)
+  const shareOfAll = Math.min(SMALL_MERGE_TABLE_BYTES_MAX, shareOf(tables.state.tables))
+  const share = Math.max(shareOf(refs), shareOfAll)
   const tableBytes =
     settings.tableBytes || Math.min(TABLE_BYTES_MAX, Math.max(TABLE_BYTES_MIN, share))
   return {
