@@ -53,6 +53,8 @@ export function checkMember(
 }
 
 export function removedError(epoch: number): CassioError {
-  const message = `this node was removed from the cluster at epoch ${epoch}: to join again, start it with an empty directory and --join`
+  const message =
+    `this node was removed from the cluster at epoch ${epoch}: to join again, start it with an ` +
+    'empty directory and --join. Keep the old directory if keys were declared lost.'
   return new CassioError('CASSIO_REFUSED', message)
 }
