@@ -83,6 +83,9 @@ const PUBLISHES = /publish/i
 const POPS = /^(?:b?(?:[lr]pop|[lz]mpop|zpop(?:min|max))|spop|getdel)$/
 const READS = /^(?:get|h(?:get|mget|getall|vals)|l(?:index|range)|smembers|[xz](?:rev)?range\w*)$/
 const REMOVALS = /^(?:del|unlink|hdel|ltrim|xtrim|zremrange\w+)$/
+/** Commands that a script names in quotes: those that take a job, and those that store one. */
+const SCRIPT_TAKES = /['"](?:[lrs]pop|[lz]mpop|zpop(?:min|max)|getdel|ltrim|zrem\w*)['"]/i
+const SCRIPT_STORES = /['"](?:\w*push|\w*move|[sxz]add|hm?set)['"]/i
 const NO_ACK = 'NOACK'
 const ERROR_MARK = 45
 
@@ -160,7 +163,13 @@ function isFar({ gateway }: Caller, keys: readonly Buffer[]): boolean {
 /** Whether a command removes something that only its reply holds afterwards. */
 function isPop([name, ...args]: Words): boolean {
   const text = name!.toString('latin1')
+  if (text === 'eval') return isPoppingScript(args[0]!.toString('latin1'))
   return POPS.test(text) || (text === 'xreadgroup' && args.some(isNoAck))
+}
+
+/** A script that also stores something is taken to keep its job elsewhere, as BullMQ's do. */
+function isPoppingScript(source: string): boolean {
+  return SCRIPT_TAKES.test(source) && !SCRIPT_STORES.test(source)
 }
 
 /** Whether commands pop in two steps, as LRANGE and then LTRIM of one key do. */

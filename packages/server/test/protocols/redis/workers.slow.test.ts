@@ -17,6 +17,8 @@ test.each([
   'LPOP q',
   'MULTI|RPOP q|EXEC',
   'MULTI|LRANGE q 0 0|LTRIM q 1 -1|EXEC',
+  "EVAL return(redis.call('LPOP',KEYS[1])) 1 q",
+  "EVAL local\tj=redis.call('lindex','q',0);redis.call('ltrim','q',1,-1);return(j) 1 q",
 ])('resp: %s on two nodes while the third is killed: no job is lost', (lines) =>
   withCluster(three, async (cluster) => {
     const workers = await dialAll(cluster, [1, 2, 1, 2])
