@@ -112,8 +112,6 @@ export class HttpStream extends Duplex {
   isAssembling = false
   /** Whether reading is paused until the parser has taken what has arrived. */
   isHeld = false
-  /** Whether the owner has paused reading with `block`. */
-  private isBlocked = false
   /** The callback of the last write. It is called when the connection's buffer has drained. */
   private onFlushed: (() => void) | undefined
   /** How many bytes of `writableLength` were already passed to the connection. */
@@ -163,14 +161,6 @@ export class HttpStream extends Duplex {
     this.connection.pause()
   }
 
-  /** Pauses reading from the connection even if the parser would take more, or lifts that pause. */
-  block(isBlocked: boolean): void {
-    if (isBlocked === this.isBlocked || this.destroyed) return
-    this.isBlocked = isBlocked
-    if (isBlocked) this.connection.pause()
-    else if (!this.isHeld) this.connection.resume()
-  }
-
   drained(): void {
     const { onFlushed } = this
     this.onFlushed = undefined
@@ -198,7 +188,7 @@ export class HttpStream extends Duplex {
   override _read(): void {
     if (!this.isHeld) return
     this.isHeld = false
-    if (!this.isBlocked) this.connection.resume()
+    this.connection.resume()
   }
 
   override _write(bytes: Buffer, _encoding: BufferEncoding, done: () => void): void {

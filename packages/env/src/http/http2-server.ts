@@ -3,8 +3,8 @@ import type { Connection } from '../ports/network'
 import type { Timers } from '../ports/timers'
 import { TurnQuota } from '../turn-quota'
 import { HttpStream } from './http-server'
-import { FREE_BYTES, Http2Backlog, type SpareMemory } from './http2-backlog'
 import { Http2StreamConnection } from './http2-stream'
+import { Http2Window } from './http2-window'
 
 export interface Http2ServerOptions {
   /** Larger headers get a 431, as in HTTP/1.1. Headers over twice this size reset the stream. */
@@ -29,12 +29,8 @@ export interface Http2Link {
  * one slice for every stream.
  */
 const SESSION_MEGABYTES_MAX = 128
-/** The flow-control window for a request's body. TCP's own window is usually smaller. */
-const WINDOW_BYTES = 8 * 1024 * 1024
 /** Starting a request takes up to 1 ms, and a thousand may arrive together, so limit them. */
 const STARTS_PER_TURN = 64
-/** The memory for unread request bodies that all connections share: see `Http2Backlog`. */
-const SPARE_BYTES = 32 * 1024 * 1024
 
 /**
  * Serves HTTP/2 on connections of our `Network` interface, without an upgrade from HTTP/1.1 ("prior
@@ -46,7 +42,7 @@ const SPARE_BYTES = 32 * 1024 * 1024
 export class Http2Server {
   private readonly server: NodeServer
   private readonly starts: TurnQuota
-  private readonly spare: SpareMemory = { leftBytes: SPARE_BYTES }
+  private readonly windowSlots = new Set<Http2Window>()
 
   constructor(
     { headerBytesMax, streamsMax }: Http2ServerOptions,
@@ -60,7 +56,6 @@ export class Http2Server {
       settings: {
         maxConcurrentStreams: streamsMax,
         maxHeaderListSize: 2 * headerBytesMax,
-        initialWindowSize: WINDOW_BYTES,
       },
     })
   }
@@ -73,12 +68,7 @@ export class Http2Server {
       session = created
     })
     this.server.emit('connection', bytes)
-    session!.setLocalWindowSize(2 * WINDOW_BYTES)
-    const narrow = (isNarrow: boolean) => {
-      if (session!.destroyed) return
-      session!.settings({ initialWindowSize: isNarrow ? FREE_BYTES : WINDOW_BYTES })
-    }
-    const backlog = new Http2Backlog(this.spare, (isBlocked) => bytes.block(isBlocked), narrow)
+    const window = new Http2Window(session!, this.windowSlots)
     session!.on('stream', (stream, headers) => {
       // Errors need no handling here, because a 'close' event follows each one.
       stream.on('error', () => {})
@@ -87,7 +77,7 @@ export class Http2Server {
       // After a reset without an error, Node.js would keep the stream until its body is read.
       stream.on('aborted', () => stream.destroy())
       stream.pause()
-      if (!stream.endAfterHeaders) backlog.add(stream)
+      if (!stream.endAfterHeaders) window.add(stream)
       const cancel = this.starts.add(() => {
         if (stream.destroyed) return
         const request = new Http2StreamConnection(stream, headers, connection, this.timers)
@@ -100,7 +90,7 @@ export class Http2Server {
     return {
       receive: (chunk) => {
         bytes.receive(chunk)
-        backlog.recount()
+        window.adjust()
       },
       drained: () => bytes.drained(),
       goAway: () => session!.close(),
@@ -109,6 +99,7 @@ export class Http2Server {
         // destroyed.
         session!.destroy()
         bytes.destroy()
+        window.close()
       },
     }
   }

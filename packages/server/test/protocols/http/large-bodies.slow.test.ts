@@ -1,4 +1,3 @@
-import { Http2StreamConnection } from '@cassiopeia/env'
 import type { SimulatedCluster } from '../../../src'
 import { withCluster } from '../../node/support'
 import { WireClient } from '../../node/wire-client'
@@ -23,12 +22,8 @@ async function begin(cluster: SimulatedCluster, line: string, body: string) {
 const put = (cluster: SimulatedCluster, key: number) =>
   begin(cluster, `PUT /v1/keys/${key}`, 'v'.repeat(MB))
 
-const batch = (cluster: SimulatedCluster, megabytes: number, query = '') =>
-  begin(
-    cluster,
-    `POST /v1/batch${query}`,
-    `{"do":"delete","key":"k"${' '.repeat(megabytes * MB)}}\n`,
-  )
+const batch = (cluster: SimulatedCluster, megabytes: number) =>
+  begin(cluster, 'POST /v1/batch', `{"do":"delete","key":"k"${' '.repeat(megabytes * MB)}}\n`)
 
 test('http: more half-sent values than a small node has memory for: all are stored', () =>
   withCluster(small, async (cluster) => {
@@ -64,23 +59,3 @@ test('http: more values arrive than a slow disk stores within the timeout: all a
     await cluster.advance(40_000)
     expect(puts.map(({ status }) => status())).toEqual(puts.map(() => 204))
   }))
-
-test('http2: a body waits for one whose request takes long: it is not refused', async () => {
-  // The simulator has no HTTP/2, so each connection passes for a stream.
-  Object.defineProperty(Http2StreamConnection, Symbol.hasInstance, {
-    value: () => true,
-    configurable: true,
-  })
-  await withCluster(small, async (cluster) => {
-    const { budget } = cluster.node(0).context.keyService
-    budget.take(1_000 * MB, { goOn() {} })
-    const batches = [await batch(cluster, 5, '?timeout=1m'), await batch(cluster, 33)]
-    for (const { send } of batches) {
-      send()
-      await cluster.advance(6_000)
-    }
-    budget.give(1_000 * MB)
-    await cluster.advance(3_000)
-    expect(batches.map(({ status }) => status())).toEqual([200, 200])
-  }).finally(() => Reflect.deleteProperty(Http2StreamConnection, Symbol.hasInstance))
-})

@@ -26,8 +26,6 @@ export interface Body {
 
 export class BodyBudget {
   bytes = 0
-  /** Rises whenever a body gets or frees memory. */
-  changes = 0
   private largeBytes = 0
   /** The bodies that wait, oldest first. */
   private readonly waiting = new Map<Body, { readonly bytes: number; goOn(): void }>()
@@ -70,7 +68,6 @@ export class BodyBudget {
     this.bytes += bytes - body.heldBytes
     if (this.isLarge(body)) this.largeBytes += bytes - body.heldBytes
     body.heldBytes = bytes
-    this.changes += 1
   }
 
   private isLarge({ bytesMax }: Body): boolean {

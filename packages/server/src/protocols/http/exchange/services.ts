@@ -1,4 +1,3 @@
-import { Http2StreamConnection, type Timer } from '@cassiopeia/env'
 import {
   CassioError,
   type ConsistencyCode,
@@ -14,12 +13,6 @@ import type { Exchange } from './exchange'
 import { CallerGone } from './http-session'
 import { decodePercent, type Parameter } from './parameters'
 
-/**
- * A waiting body of HTTP/2 is refused if no body has advanced for this long, and no complete one
- * will free memory. Its unread bytes may have paused the connection of a body that it waits for:
- * see `Http2Backlog`.
- */
-const STANDSTILL_MS = 5_000
 const TIMEOUT_MAX_MS = 600_000
 
 export const LEVEL = {
@@ -50,8 +43,6 @@ export class HttpServices {
   private readonly bodies: BodyBudget
   private readonly values: RequestBudget
   private readonly slices: TimeSlices
-  /** The bodies that have arrived, and hold memory until their requests end. */
-  private readonly complete = new Set<Body>()
 
   constructor(readonly node: NodeContext) {
     const { timers, time, turnClock } = node.transport
@@ -110,7 +101,6 @@ export class HttpServices {
     let bytes = 0
     let endWait = (_error?: Error) => {}
     exchange.whenOver(() => {
-      this.complete.delete(charged)
       this.bodies.release(charged)
       endWait(new CallerGone())
     })
@@ -119,15 +109,10 @@ export class HttpServices {
       bytes += partBytes
       if (this.bodies.grow(charged, bytes, () => endWait())) return
       const sinceMs = time.refresh()
-      const refuse = () => endWait(noMemory())
-      let timer: Timer | undefined
-      const watch = ({ changes } = this.bodies) => {
-        const check = () =>
-          this.bodies.changes > changes || this.complete.size > 0 ? watch() : refuse()
-        timer = timers.after(STANDSTILL_MS, check)
-      }
-      if (timeoutMs !== undefined) timer = timers.after(Math.max(0, leftMs), refuse)
-      else if (exchange.session.connection instanceof Http2StreamConnection) watch()
+      const timer =
+        timeoutMs === undefined
+          ? undefined
+          : timers.after(Math.max(0, leftMs), () => endWait(noMemory()))
       const error = await new Promise<Error | undefined>((resolve) => {
         endWait = resolve
       })
@@ -135,7 +120,6 @@ export class HttpServices {
       if (error !== undefined) throw error
       if (timeoutMs !== undefined) leftMs -= time.refresh() - sinceMs
     })
-    if (charged.heldBytes > 0) this.complete.add(charged)
     return { body, deadlineMs: time.refresh() + leftMs }
   }
 
