@@ -28,7 +28,8 @@ export function inflateBlock(bytes: Uint8Array, size: number): Buffer | undefine
   try {
     const options = {
       maxOutputLength: Math.max(size, 1),
-      chunkSize: Math.max(size, CHUNK_BYTES_MIN),
+      // If the block fills the chunk, Node.js allocates a second chunk and calls zlib again.
+      chunkSize: Math.max(size + 1, CHUNK_BYTES_MIN),
     }
     const inflated = inflateRawSync(bytes, options)
     return inflated.length === size ? inflated : undefined

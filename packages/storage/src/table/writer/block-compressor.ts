@@ -5,10 +5,10 @@ import type { BlockCompression } from '../table-info'
 const SHARE_MAX = 7 / 8
 /**
  * Replaces `SHARE_MAX` in the mode 'sampled', which compresses only where that saves much. Even a
- * block of small random values shrinks to four fifths, through its headers and keys alone. That
- * saving is not worth inflating the block for each read.
+ * block of small random values shrinks to three fifths, mostly through its headers and keys. That
+ * saving is not worth inflating the block for each read, which takes a third of the read's time.
  */
-const SAMPLED_SHARE_MAX = 2 / 3
+const SAMPLED_SHARE_MAX = 1 / 2
 /** 'sampled' never compresses blocks above this size, as the event loop would inflate them. */
 const SAMPLED_BYTES_MAX = 64 * 1024
 /** 'sampled' begins to skip blocks after this many in a row have not shrunk enough. */

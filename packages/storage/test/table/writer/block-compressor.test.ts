@@ -26,7 +26,7 @@ describe('block compressor', () => {
   })
 
   test('block compressor: a small saving, or a large block: only deflate compresses it', () => {
-    const mostlyNoise = Buffer.from(NOISE).fill(0, 0, 1_000)
+    const mostlyNoise = Buffer.from(NOISE).fill(0, 0, 1_700)
     for (const block of [mostlyNoise, Buffer.alloc(100_000)]) {
       expect(new BlockCompressor('sampled').compress(block, 0)).toBeUndefined()
       const stored = new BlockCompressor('deflate').compress(block, 0)!
