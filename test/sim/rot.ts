@@ -71,7 +71,7 @@ const RECORD_HEADER_BYTES = 16
 
 /**
  * Whether all peers have stored a higher mark of a node than this copy of its directory has. A
- * younger copy cannot be told from the present directory (docs/concepts/assumptions.md).
+ * younger copy cannot be told from the present directory (docs/concepts/guarantees.md).
  */
 export function isOutdated(
   copy: Copy,
@@ -101,7 +101,7 @@ function wholeFiles(disk: SimFileSystem, paths: readonly string[]): Range[] {
 }
 
 /**
- * Damage to the last batch before a crash can look like a torn write (docs/concepts/assumptions.md).
+ * Damage to the last batch before a crash can look like a torn write (docs/concepts/guarantees.md).
  * So this returns only the bytes that a later batch or segment calls durable.
  */
 function durableRanges(disk: SimFileSystem, paths: readonly string[]): Range[] {

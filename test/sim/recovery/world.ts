@@ -150,7 +150,7 @@ class World {
       clients.isPaused = true
       await this.sleep(3_000)
       await clients.writeAll()
-      // Damage to the writes of the last second looks like a crash: docs/concepts/assumptions.md.
+      // Damage to the writes of the last second looks like a crash: docs/concepts/guarantees.md.
       await this.sleep(3_000)
       if (meetsVoters) await this.changeVoters()
       await Promise.all(victims.map(([node]) => machines.stop(node, stop)))
