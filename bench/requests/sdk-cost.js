@@ -4,7 +4,7 @@
  * affects both alike. One node of this version serves them from the first core. It needs `taskset`.
  *
  *   npm run bench -- sdk-cost --repository DIRECTORY [--small] [--starts 8] [--turns 4]
- *     [--only get,set] [--out bench/results/sdk-cost] [--json]
+ *     [--only get,set] [--out FILE] [--json]
  *
  * It measures the packages that users install, so run `npm run pack` in the other directory first.
  * Without a directory, this version meets itself, which shows the noise.

@@ -8,7 +8,7 @@
  * needs `taskset`.
  *
  *   npm run bench -- versions --repository DIRECTORY [--small] [--turns 15] [--starts 1]
- *     [--nodes 1,3] [--only set,increment] [--together] [--out bench/results/versions] [--json]
+ *     [--nodes 1,3] [--only set,increment] [--together] [--out FILE] [--json]
  *
  * The other version must be built in that directory. Without one, this version meets itself, which
  * shows the noise. One node gets Redis' commands from `redis-benchmark`, and syncs once a second.
