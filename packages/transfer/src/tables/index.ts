@@ -9,7 +9,7 @@
  * The command converts values itself. `SELECT JSON` turns NaN into null, and `INSERT JSON` accepts
  * values that are mistakes in a file, such as February 30.
  *
- * @see docs/reference/table-files.md
+ * @see docs/guides/exports.md
  */
 export { exportRows } from './export-rows'
 export { findTable, type TableTransfer } from './find-table'
