@@ -7,7 +7,7 @@ const root = resolve(__dirname, '..')
 /** The tables below join paths with '/', also on Windows. */
 const relative = (from: string, to: string) => nativeRelative(from, to).replaceAll(sep, '/')
 
-/** Who may import whom: the map in docs/internals/architecture.md. */
+/** The packages that each package may import. */
 const IMPORTS: Readonly<Record<string, readonly string[]>> = {
   env: [],
   protocol: [],
