@@ -14,7 +14,7 @@ test('agent: the packaged service may not write a file: the advice is that of it
   const { advice } = withUnitAdvice(failure('EROFS'), PACKAGED, false)
   const commands = advice.split('\n').slice(1)
   expect(commands).toHaveLength(2)
-  for (const path of ['packaging/agent.yaml', 'docs/guides/templates.md']) {
+  for (const path of ['packaging/agent.yaml', 'docs/guides/services.md']) {
     for (const command of commands) expect(textOf(path)).toContain(command.trim())
   }
   expect(withUnitAdvice(failure('EROFS'), PACKAGED, true).advice).toContain('ProtectSystem=no')
