@@ -23,6 +23,10 @@ export interface Member {
   readonly isDocumented: boolean
   /** The names of the project's types that the signatures refer to. */
   readonly uses: readonly string[]
+  /** Those of `uses` in which a caller gives values: not results, nor what callbacks get. */
+  readonly takes: readonly string[]
+  /** The names of a call's parameters, with `?` after optional ones. */
+  readonly parameters: readonly string[]
 }
 
 /** An export. `signatures` and `uses` cover what `variants` do not: its head, or all of it. */
@@ -69,6 +73,7 @@ class ApiReader {
         ...whole,
         signatures: [name + typeParametersOf(node)],
         uses: named.flatMap((base) => this.usesOf(base)),
+        takes: named.flatMap((base) => this.usesOf(base)),
         bases: named.map(textOf),
         variants: [[...this.membersOf(node.members), ...inherited]],
       }
@@ -116,27 +121,30 @@ class ApiReader {
 
   private memberOf(name: string, nodes: readonly ts.Declaration[]): Member {
     const comments = nodes.map(commentOf)
-    const node = nodes[0]!
+    const last = nodes.at(-1)!
+    const given = nodes.flatMap((each): readonly ts.Node[] =>
+      ts.isFunctionLike(each) ? each.parameters : [each],
+    )
     return {
       name,
-      isCall: ts.isFunctionLike(node) && !ts.isAccessor(node),
-      signatures: nodes.map((each) => this.signatureOf(each)),
+      isCall: ts.isFunctionLike(last) && !ts.isAccessor(last),
+      signatures: nodes
+        .filter((_, i) => !comments[i]!.includes('@deprecated'))
+        .map((each) => this.signatureOf(each)),
       doc: parseDoc(comments.reduce((a, b) => (b.length > a.length ? b : a))),
       isDocumented: comments.every((comment) => comment !== ''),
       uses: [...new Set(nodes.flatMap((each) => this.usesOf(each)))],
+      takes: given.flatMap((each) => this.usesOf(each, ts.isFunctionTypeNode)),
+      parameters: ts.isFunctionLike(last) ? last.parameters.map(nameOfParameter) : [],
     }
   }
 
   private signatureOf(node: ts.Declaration): string {
-    if (ts.isGetAccessor(node)) return `${node.name.getText()}: ${textOf(node.type!)}`
     if (ts.isTypeAliasDeclaration(node) && /\btypeof\b/.test(node.type.getText())) {
       // The reader wants the names themselves, not the list that they come from.
       const type = this.checker.getTypeFromTypeNode(node.type)
       const parts = (type.isUnion() ? type.types : [type]).map((t) => this.checker.typeToString(t))
       return `type ${node.name.text} = ${parts.sort().join(' | ').replaceAll('"', "'")}`
-    }
-    if (ts.isVariableDeclaration(node) && node.getText().length > 200) {
-      return `const ${node.name.getText()}`
     }
     const text = ts.isVariableDeclaration(node) ? `const ${textOf(node)}` : textOf(node)
     // `undefined` is the same as leaving an optional property out.
@@ -144,9 +152,10 @@ class ApiReader {
     return isOptional ? text.replace(/: \((.*)\) \| undefined$| \| undefined$/, unwrapped) : text
   }
 
-  private usesOf(root: ts.Node): string[] {
+  private usesOf(root: ts.Node, isSkipped?: (node: ts.Node) => boolean): string[] {
     const names: string[] = []
     const visit = (node: ts.Node): void => {
+      if (isSkipped?.(node)) return
       const name = referenceIn(node)
       const symbol = name && this.checker.getSymbolAtLocation(name)
       const declaration = symbol && this.declarationsOf(symbol)[0]
@@ -165,6 +174,10 @@ class ApiReader {
     const isAlias = (symbol.flags & ts.SymbolFlags.Alias) !== 0
     return (isAlias ? this.checker.getAliasedSymbol(symbol) : symbol).declarations ?? []
   }
+}
+
+function nameOfParameter({ name, questionToken }: ts.ParameterDeclaration): string {
+  return (ts.isIdentifier(name) ? name.text : 'options') + (questionToken === undefined ? '' : '?')
 }
 
 function unwrapped(_: string, inner: string | undefined): string {

@@ -2,7 +2,7 @@
 
 /** @param source Where a contributor changes the page's content. */
 export function page(title: string, source: string, blocks: readonly string[]): string {
-  const notice = `This page is generated from ${source}. To update it, run \`npm run reference\`.`
+  const notice = `Generated from ${source} by \`npm run reference\`.`
   return `${[`# ${title}`, notice, ...blocks].filter((block) => block !== '').join('\n\n')}\n`
 }
 
@@ -14,14 +14,8 @@ export function table(head: readonly string[], rows: readonly (readonly string[]
   return [head, head.map(() => '---'), ...rows].map(line).join('\n')
 }
 
-/** A longer text is hard to read in a table's cell. */
-const CELL_WORDS_MAX = 39
-
-/** Renders terms and their meanings as a table, or as a list if a meaning is a whole paragraph. */
-export function definitions(head: readonly string[], rows: readonly (readonly string[])[]): string {
-  const fits = rows.flat().every((cell) => cell.split(/\s+/).length <= CELL_WORDS_MAX)
-  if (fits) return table(head, rows)
-  return rows.map((cells) => `- ${cells.join('<br>\n').replaceAll(/\n+/g, '\n  ')}`).join('\n')
+export function list(items: readonly string[]): string {
+  return items.map((item) => `- ${item.replaceAll(/\n+/g, '\n  ')}`).join('\n')
 }
 
 export function code(text: string): string {
@@ -34,7 +28,7 @@ export function fence(text: string, language = ''): string {
 }
 
 /** The anchor that GitHub gives a heading. */
-export function anchorOf(heading: string): string {
+function anchorOf(heading: string): string {
   return heading
     .toLowerCase()
     .replaceAll(/[^\w -]/g, '')

@@ -7,7 +7,7 @@ import {
   nodeFlags,
   showValue,
 } from '../../packages/cli/src/commands/node-flags'
-import { code, linkTo, page, prose, table } from './markdown'
+import { code, page, prose, table } from './markdown'
 
 /** An option belongs to the first group whose pattern matches its name. */
 const GROUPS: readonly (readonly [title: string, names: RegExp])[] = [
@@ -69,7 +69,6 @@ export function renderNodeOptions(): string {
   const groupOf = ({ name }: Setting) => GROUPS.find(([, names]) => names.test(name))![0]
   return page("A node's options", 'the table that checks the options', [
     INTRODUCTION,
-    GROUPS.map(([title]) => linkTo(title)).join(' · '),
     ...GROUPS.flatMap(([title]) => [
       `## ${title}`,
       table(
@@ -110,11 +109,11 @@ function limitsOf(row: OptionRow, show: (value: unknown) => string): string {
     case 'choice':
       return row.choices.map(code).join(', ')
     case 'flag':
-      return `\`true\`, \`false\`${row.number === undefined ? '' : `, ${row.number}`}`
+      return row.number === undefined ? '' : `\`true\`, \`false\`, ${row.number}`
     case 'texts':
       return 'a list'
     case 'text':
-      return 'text'
+      return ''
     default:
       return row.type
   }

@@ -1,168 +1,107 @@
 import { type Doc, type Item, type Member, readApi } from './api'
-import { anchorOf, code, definitions, fence, linkTo, page, table } from './markdown'
+import { code, fence, list, page } from './markdown'
 
 /**
  * Makes the SDK's reference: an index, and a page for each section. A section lists its calls, and
  * then the types that they lead to and that no earlier section has. So a new type finds its page by
- * itself.
+ * itself. Options are described in full, and the members of a returned object are named. The fields
+ * of results and each call's errors are left to the package's declarations, which editors show.
  */
 
-interface Topic {
+interface Section {
   readonly title: string
   /** The page's name in `docs/reference/sdk`. */
   readonly file: string
-  /** What a reader can do with the page, in one sentence. */
-  readonly task: string
-}
-
-interface Section extends Topic {
   /** Members of `CassioClient`. A property stands for all calls of its class. */
   readonly calls?: string
-  /** Exports that belong here, although no call leads to them or an earlier one does. */
+  /** Functions that belong here, and types whose members are described in full. */
   readonly exports?: string
-  /** The types to which only this one leads are just named, after this sentence. */
-  readonly internals?: { readonly of: string; readonly sentence: string }
 }
 
 const SECTIONS: readonly Section[] = [
   {
     title: 'The client',
     file: 'client.md',
-    task: 'Create a client, connect it, and listen to its events.',
-    calls: 'constructor connect disconnect [Symbol.asyncDispose] on off',
-    exports: 'DEFAULT_PORT ConsistencyLevel CONSISTENCY_LEVELS parseConsistencyLevel',
+    calls: 'constructor connect disconnect on off withPrefix keyspace',
+    exports: 'ClientEvents parseConsistencyLevel',
   },
   {
     title: 'Reading and writing',
     file: 'keys.md',
-    task: 'Set, get and delete keys, one or many at a time.',
     calls: 'get getEntry has ttl set del touch getMany setMany delMany',
-    exports: 'StoredValue',
   },
   {
     title: 'Atomic operations and transactions',
     file: 'transactions.md',
-    task: 'Change keys without losing concurrent updates.',
     calls: 'increment update transaction outcome',
   },
   {
     title: 'Collections',
     file: 'collections.md',
-    task: 'Use hashes, lists, sets and sorted sets.',
     calls: 'hashAt listAt setAt sortedSetAt items itemPages stage',
   },
   {
     title: 'Scans',
     file: 'scans.md',
-    task: 'List or delete the keys with a prefix.',
     calls: 'keys scan deletePrefix deleteAll',
   },
   {
     title: 'Watches and mirrors',
     file: 'watches.md',
-    task: 'Follow changes, or keep a live copy of keys in memory.',
     calls: 'watch mirror',
   },
   {
     title: 'Locks and coordination',
     file: 'coordination.md',
-    task: 'Take locks, elect a leader, and run work once.',
     calls: 'coordination',
   },
   {
     title: 'Leases',
     file: 'leases.md',
-    task: 'Write keys that live as long as your program.',
     calls: 'lease leases',
   },
   {
     title: 'Files',
     file: 'files.md',
-    task: 'Store and read content of any size.',
     calls: 'files',
   },
   {
     title: 'SQL',
     file: 'sql.md',
-    task: 'Query and change SQL tables.',
     calls: 'sql',
   },
   {
     title: 'CQL tables',
     file: 'cql.md',
-    task: 'Read, write and watch the rows of CQL tables.',
     calls: 'cql',
   },
   {
     title: 'Managing keyspaces',
     file: 'keyspaces.md',
-    task: 'Create, change and drop keyspaces.',
     calls: 'keyspaces',
   },
   {
     title: 'Users and tokens',
     file: 'access.md',
-    task: 'Manage users, their grants and their tokens.',
     calls: 'access',
     exports: 'narrowToken inspectToken',
   },
   {
     title: 'The cluster',
     file: 'cluster.md',
-    task: 'Inspect and repair the cluster, and change its members.',
     calls: 'status selectMembers hotKeys explain where clusterMap repair members logLevel profile',
-    exports: 'ClusterMember',
-    internals: {
-      of: 'ClusterMap',
-      sentence:
-        '[The format of the cluster map](../../internals/formats/cluster-map.md) describes its ' +
-        'further parts, whose types are exported too',
-    },
-  },
-  {
-    title: 'A prefix for all keys',
-    file: 'prefixed-client.md',
-    task: 'Make a client that adds a prefix to every key.',
-    calls: 'withPrefix',
-  },
-  {
-    title: 'The keys of a keyspace',
-    file: 'keyspace-client.md',
-    task: 'Make a client for another keyspace.',
-    calls: 'keyspace',
-  },
-  {
-    title: 'Errors',
-    file: 'errors.md',
-    task: 'Find out why a call failed, and whether it took effect.',
-    exports: 'CassioError ERROR_CODES ErrorCode NodeCause',
-  },
-  {
-    title: 'Ports',
-    file: 'ports.md',
-    task: 'Give a client another clock and network, as in a simulated cluster.',
-    exports: 'ClientPorts',
-    internals: {
-      of: 'ClientPorts',
-      sentence:
-        'Programs only pass ports on. To write your own, read the comments of these exported ' +
-        'types in your editor, or in [the package `env`](../../../packages/env/src)',
-    },
   },
 ]
 
-const SERVER: Topic = {
+/** The functions of `@cassiopeia/server` that tests use. */
+const SERVER: Section = {
   title: 'Nodes and clusters for tests',
   file: 'server.md',
-  task: 'Start a node or a whole cluster in your own process.',
+  exports: 'startCluster startNode',
 }
 
-const SOURCE = 'the comments in the sources'
+const SOURCE = 'comments'
 
-/** The exports of `@cassiopeia/server` that tests use. */
-const SERVER_EXPORTS =
-  'startCluster ClusterOptions SimulatedClusterOptions LoopbackCluster SimulatedCluster ' +
-  'startNode Node'
 /** `Node` has other members, which connect its parts. */
 const NODE_MEMBERS = ['formed', 'address', 'nodeId', 'close', 'reloadTls']
 
@@ -173,227 +112,154 @@ const NOT_RUN: readonly (readonly [calls: RegExp, reason: string])[] = [
   [/^client\.sql\.(applySchema|write\w*|subscribe)$/, 'other pages use the schema of this cluster'],
 ]
 
-const INTRODUCTION = `Everything that \`@cassiopeia/client\` exports, and what
-\`@cassiopeia/server\` offers for tests. Editors show the same texts. [The guide](../guides/sdk.md)
-explains the common cases.`
+/** Types that programs only pass on, or that the manual describes elsewhere. */
+const OMITTED = wordsOf(
+  'CassioClient CassioError ClientListener ClientPorts ClientTracer KeyspaceClient NodeOptions PrefixedClient ' +
+    'SimProcess Sqlite StoredValue UnboundedIncrementOptions',
+)
 
-const ABOUT_EXAMPLES = `In the examples of the [SDK reference](../sdk.md), \`client\` is a connected
-\`CassioClient\`.`
+const INTRODUCTION = `The calls of \`@cassiopeia/client\`, and those of \`@cassiopeia/server\` for tests.
+[The guide](../guides/sdk.md) explains the common cases. The packages' type declarations, which your
+editor shows, also describe the fields of results, the methods of returned objects, and each call's errors.
+In the examples, \`client\` is a connected \`CassioClient\`.`
 
 /** Returns the texts of the index and of all pages, by their paths in `docs/reference`. */
 export function renderSdk(): Map<string, string> {
   const api = readApi('client')
+  checkComplete(api)
   const writer = new SdkWriter(api)
-  const texts = new Map<string, string>()
-  for (const section of SECTIONS) {
-    const blocks = [`${section.task}\n${ABOUT_EXAMPLES}`, ...writer.section(section)]
-    texts.set(section.file, page(section.title, SOURCE, blocks))
-  }
-  writer.checkComplete()
-  texts.set(SERVER.file, page(SERVER.title, SOURCE, renderServer(readApi('server'))))
-
-  const files = filesByAnchor(texts)
   const pages = new Map([['sdk.md', renderIndex(api)]])
-  for (const [file, text] of texts) pages.set(`sdk/${file}`, linkAcrossPages(text, file, files))
-  return pages
+  for (const section of SECTIONS) {
+    pages.set(`sdk/${section.file}`, page(section.title, SOURCE, writer.section(section)))
+  }
+  const ofServer = new SdkWriter(readApi('server')).section(SERVER)
+  return pages.set(`sdk/${SERVER.file}`, page(SERVER.title, SOURCE, ofServer))
+}
+
+/** @throws Error if a call of the client or an exported function is in no section. */
+function checkComplete(api: ReadonlyMap<string, Item>): void {
+  const placed = SECTIONS.flatMap(({ calls, exports }) => [...wordsOf(calls), ...wordsOf(exports)])
+  const functions = [...api.values()].filter(({ isCall }) => isCall)
+  const all = [...api.get('CassioClient')!.variants[0]!, ...functions].filter(isShown)
+  const missing = all.map(({ name }) => name).filter((name) => !placed.includes(name))
+  if (missing.length === 0) return
+  throw new Error(`add these to SECTIONS in scripts/reference/sdk.ts: ${missing.join(', ')}`)
 }
 
 function renderIndex(api: ReadonlyMap<string, Item>): string {
-  const rows = [...SECTIONS, SERVER].map(({ title, file, task, calls }: Section) => [
-    `[${title}](sdk/${file})`,
-    task,
-    wordsOf(calls).map(code).join(', '),
-  ])
-  return page('The SDK', SOURCE, [
-    INTRODUCTION,
-    table(['page', 'task', 'members of `CassioClient`'], rows),
-    ...renderFormerNames(api),
-  ])
-}
-
-/** Maps the anchor of each heading to the file that has the heading. */
-function filesByAnchor(texts: ReadonlyMap<string, string>): Map<string, string> {
-  const files = new Map<string, string>()
-  for (const [file, text] of texts) {
-    for (const [, heading] of text.matchAll(/^#+ (.+)$/gm)) files.set(anchorOf(heading!), file)
-  }
-  return files
-}
-
-/** Adds the file name to each link whose heading is on another page. */
-function linkAcrossPages(
-  text: string,
-  ownFile: string,
-  files: ReadonlyMap<string, string>,
-): string {
-  return text.replaceAll(/\]\(#([\w-]+)\)/g, (link, anchor: string) => {
-    const file = files.get(anchor) ?? ownFile
-    return file === ownFile ? link : `](${file}#${anchor})`
+  const lines = [...SECTIONS, SERVER].map(({ title, file, calls, exports }) => {
+    const names = wordsOf(calls ?? exports).map(code)
+    return `[${title}](sdk/${file}): ${names.join(', ')}`
   })
+  return page('The SDK', SOURCE, [INTRODUCTION, list(lines), ...renderFormerNames(api)])
 }
 
 class SdkWriter {
-  private readonly client: Item
-  /** The calls and exports that have a heading so far. */
-  private readonly written = new Set(['CassioClient'])
-  /** The types of the client's properties have no heading, but a section. */
-  private readonly sectionOf = new Map<string, string>()
-  private readonly placed = new Set(SECTIONS.flatMap(({ exports }) => wordsOf(exports)))
+  /** The types that a page has already, or that none gets. */
+  private readonly written = new Set(OMITTED)
 
-  constructor(private readonly api: ReadonlyMap<string, Item>) {
-    this.client = api.get('CassioClient')!
-  }
+  constructor(private readonly api: ReadonlyMap<string, Item>) {}
 
-  section({ title, calls, exports, internals }: Section): string[] {
+  section({ calls, exports }: Section): string[] {
+    const client = this.api.get('CassioClient')
     const blocks: string[] = []
-    const used: string[] = []
+    const shown: Member[] = []
     for (const name of wordsOf(calls)) {
-      const member = find(this.client.variants[0]!, name)
-      this.written.add(`client.${name}`)
-      if (name === 'constructor') blocks.push(this.client.doc.text)
+      const member = find(client!.variants[0]!, name)
+      if (name === 'constructor') blocks.push(client!.doc.text)
       const owner = member.isCall ? undefined : this.api.get(member.uses[0]!)!
-      if (owner !== undefined) {
-        this.written.add(owner.name)
-        this.sectionOf.set(owner.name, title)
-        blocks.push(owner.doc.text, `Its type is ${code(owner.name)}.`)
-      }
+      if (owner !== undefined) blocks.push(owner.doc.text)
       for (const call of owner?.variants[0] ?? [member]) {
-        const heading = headingOf(owner === undefined ? [name] : [name, call.name])
-        blocks.push(...renderCall(heading, call), this.typesLine(call.uses))
-        used.push(...call.uses)
+        const path = owner === undefined ? name : `${name}.${call.name}`
+        const heading = name === 'constructor' ? 'new CassioClient' : `client.${path}`
+        blocks.push(...renderCall(heading, call))
+        shown.push(call)
       }
     }
-    const roots = [...used.filter((name) => !this.placed.has(name)), ...wordsOf(exports)]
-    for (const item of this.reachedFrom(roots, internals?.of)) {
-      const types = item.name === internals?.of ? [] : usesOf(item)
-      blocks.push(...renderItem(item), this.typesLine(types))
+    for (const item of wordsOf(exports).map((name) => find([...this.api.values()], name))) {
+      blocks.push(...(item.isCall ? renderCall(item.name, item) : renderOptions(item)))
+      this.written.add(item.name)
+      shown.push(item)
     }
-    if (internals === undefined) return blocks
-    const names = this.reachedFrom(usesOf(this.api.get(internals.of)!)).map(({ name }) =>
-      code(name),
-    )
-    return [...blocks, `${internals.sentence}: ${names.sort().join(', ')}.`]
+    return [...blocks, ...this.typesOf(shown)]
   }
 
-  /**
-   * Returns these types and all that they lead to, except those that a page has already, and
-   * records them as written.
-   *
-   * @param leaf A type whose own types are not followed.
-   */
-  private reachedFrom(names: readonly string[], leaf?: string): Item[] {
-    const items: Item[] = []
-    const queue = [...names]
-    for (const name of queue) {
-      const item = this.api.get(name)
-      if (item === undefined || this.written.has(name)) continue
-      this.written.add(name)
-      items.push(item)
-      if (name !== leaf) queue.push(...usesOf(item).filter((each) => !this.placed.has(each)))
+  /** Renders the options, and the objects with methods, that these calls lead to. */
+  private typesOf(calls: readonly Member[]): string[] {
+    const blocks: string[] = []
+    const queue = [...calls]
+    for (const { uses, takes } of queue) {
+      for (const name of uses) {
+        const item = this.api.get(name)
+        if (item === undefined || this.written.has(name)) continue
+        const isObject = this.hasMethods(item)
+        if (!isObject && !takes.includes(name)) continue
+        this.written.add(name)
+        blocks.push(...(isObject ? renderObject(item) : renderOptions(item)))
+        const members = membersOf(item)
+        if (isObject) queue.push({ ...item, takes: [] }, ...members.filter(({ isCall }) => isCall))
+        else queue.push(item, ...members)
+      }
     }
-    return items
+    return blocks
   }
 
-  /** @throws Error if a call or export is in no section. */
-  checkComplete(): void {
-    const names = [
-      ...this.client.variants[0]!.map(({ name }) => `client.${name}`),
-      ...[...this.api.values()].filter(isCurrent).map(({ name }) => name),
-    ]
-    const missing = names.filter((name) => !this.written.has(name))
-    if (missing.length === 0) return
-    throw new Error(`add these to SECTIONS in scripts/reference/sdk.ts: ${missing.join(', ')}`)
-  }
-
-  private typesLine(uses: readonly string[]): string {
-    const names = [...new Set(uses)].filter((name) => this.api.has(name) && name !== 'Key')
-    const links = names.map((name) => linkTo(this.sectionOf.get(name) ?? name, name))
-    return names.length === 0 ? '' : `Types: ${links.join(', ')}.`
+  private hasMethods(item: Item): boolean {
+    const bases = item.bases.flatMap((name) => this.api.get(name) ?? [])
+    return [item, ...bases].flatMap(membersOf).some(({ isCall }) => isCall)
   }
 }
 
-/** The other types that an item refers to. */
-function usesOf({ name, uses, variants }: Item): string[] {
-  const all = [...uses, ...variants.flat().flatMap((member) => member.uses)]
-  return all.filter((each) => each !== name)
-}
-
-function renderServer(api: ReadonlyMap<string, Item>): string[] {
-  const items = wordsOf(SERVER_EXPORTS).map((name) => find([...api.values()], name))
-  return [
-    SERVER.task,
-    'These are exports of `@cassiopeia/server`. [The guide](../../guides/testing.md) shows how ' +
-      "to write a test, and [a node's options](../node-options.md) have a page of their own.",
-    ...items.flatMap((item) => {
-      if (item.name !== 'Node') return renderItem(item)
-      const members = NODE_MEMBERS.map((name) => find(item.variants[0]!, name))
-      const doc = { ...item.doc, text: 'A running node.' }
-      return renderItem({ ...item, doc, variants: [members] })
-    }),
-  ]
+function membersOf({ name, variants }: Item): Member[] {
+  const members = variants.flat().filter(isShown)
+  return name === 'Node' ? NODE_MEMBERS.map((each) => find(members, each)) : members
 }
 
 function renderFormerNames(api: ReadonlyMap<string, Item>): string[] {
-  const rows = [...api.values()].flatMap((item) => {
+  const lines = [...api.values()].flatMap((item) => {
     const members = item.variants.flat().map((m) => ({ ...m, name: `${item.name}.${m.name}` }))
-    const former = [item, ...members].filter((each) => !isCurrent(each))
-    return former.map(({ name, doc }) => [code(name), doc.deprecated!])
+    const former = [item, ...members].filter(({ doc }) => doc.deprecated !== undefined)
+    return former.map(({ name, doc }) => `${code(name)}: ${doc.deprecated}`)
   })
-  return ['## Former names', 'These still work.', table(['name', 'advice'], rows.sort())]
+  return ['## Former names', 'These still work.', list(lines.sort())]
 }
 
-function headingOf(path: readonly string[]): string {
-  if (path[0] === 'constructor') return 'new CassioClient'
-  return path[0]!.startsWith('[') ? `client${path[0]}` : ['client', ...path].join('.')
-}
-
+/** Leaves out the overloads that only return keys as Buffers. */
 function renderCall(heading: string, { signatures, doc }: Member): string[] {
+  const overloads = signatures.filter((each) => !each.includes("keyEncoding: 'buffer'"))
   return [
     `## ${heading}`,
-    fence(signatures.join('\n')),
+    overloads.map(code).join('<br>\n'),
     doc.text,
     ...tagsOf(doc),
     ...renderExamples(heading, doc),
   ]
 }
 
-function renderItem(item: Item): string[] {
-  const { name, doc, bases, signatures } = item
-  if (item.variants.length === 0) return renderCall(name, item)
-  const copies = item.variants.flat().filter(repeatsClient)
-  const variants = item.variants.map((members) =>
-    members.filter((each) => isCurrent(each) && !copies.includes(each)),
-  )
-  const links = copies.map((each) => linkTo(`client.${each.name}`, code(each.name)))
-  const rowOf = ({ signatures: all, doc: each }: Member) => [
-    all.map(code).join('<br>'),
-    [each.text, ...tagsOf(each)].join(' '),
-  ]
-  const facts = [
-    signatures[0] === name ? '' : `Declared as ${code(signatures[0]!)}.`,
-    bases.length === 0 ? '' : `Extends ${bases.map(code).join(' and ')}.`,
-  ]
-  return [
-    `## ${name}`,
-    [doc.text, ...facts].filter((each) => each !== '').join('\n'),
-    links.length === 0 ? '' : `These calls work like those of the client: ${links.join(', ')}.`,
-    ...variants.map((members) => definitions(['member', 'meaning'], members.map(rowOf))),
-    ...[item, ...variants.flat()].flatMap((each) => renderExamples(name, each.doc)),
-  ]
+function renderOptions(item: Item): string[] {
+  if (item.variants.length === 0) return renderCall(item.name, item)
+  const lines = membersOf(item).map(({ signatures, doc }) => `${code(signatures[0]!)}: ${doc.text}`)
+  const text = item.doc.text.replace(/^Options (of|for) .*?\.(\s+|$)/s, '')
+  return [`## ${item.name}`, `${text} ${basesOf(item)}`.trim(), list(lines)]
 }
 
-/** Whether a member's comment is one clause that refers to the client's call of the same name. */
-function repeatsClient({ name, doc }: Member): boolean {
-  return (
-    new RegExp(`^[^.]*, like\\s\`client\\.${name}\`\\.$`).test(doc.text) && doc.tags.length === 0
+function renderObject(item: Item): string[] {
+  const members = membersOf(item).map(({ name, isCall, parameters }) =>
+    code(isCall ? `${name}(${parameters.join(', ')})` : name),
   )
+  const [summary] = item.doc.text.split(/(?<=\.)\s/)
+  return [`## ${item.name}`, `${summary} ${basesOf(item)}`.trim(), members.join(', ')]
+}
+
+function basesOf({ bases }: Item): string {
+  return bases.length === 0 ? '' : `Extends ${bases.map(code).join(' and ')}.`
 }
 
 function tagsOf({ tags }: Doc): string[] {
-  return tags.map(({ name, text }) => {
+  return tags.flatMap(({ name, text }) => {
     const line = text.replaceAll(/\s+/g, ' ')
     if (name === 'param') return line.replace(/^(\w+) /, '`$1`: ')
-    return `${name[0]!.toUpperCase()}${name.slice(1)} ${line}`
+    return name === 'returns' ? `Returns ${line}` : []
   })
 }
 
@@ -403,8 +269,9 @@ function renderExamples(heading: string, { examples }: Doc): string[] {
   return examples.map((example) => note + fence(example, 'ts'))
 }
 
-function isCurrent({ doc }: Member): boolean {
-  return doc.deprecated === undefined
+/** Leaves out former names, and the symbols behind `for await` and `await using`. */
+function isShown({ name, doc }: Member): boolean {
+  return doc.deprecated === undefined && !name.startsWith('[')
 }
 
 function find<Each extends Member>(all: readonly Each[], name: string): Each {

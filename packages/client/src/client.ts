@@ -43,7 +43,7 @@ const KEYSPACE_CLIENTS_MAX = 256
  * Calls reject with a `CassioError`. Its `code` is stable, and its `applied` says whether a write
  * may have taken effect. Any call may fail with CASSIO_TIMEOUT, CASSIO_CONNECTION,
  * CASSIO_UNAVAILABLE, CASSIO_OVERLOADED, CASSIO_UNAUTHORIZED, CASSIO_FORBIDDEN, CASSIO_ABORTED or
- * CASSIO_CLOSED. Each method lists only its additional codes.
+ * CASSIO_CLOSED. A method's comment lists its additional codes.
  *
  * Wrong arguments and unknown options cause a TypeError or RangeError: as a rejection, or thrown if
  * the call returns no promise. Only `increment`, `update` and `outcome` ignore unknown options,
