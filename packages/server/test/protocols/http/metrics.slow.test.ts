@@ -45,11 +45,11 @@ function seriesIn(text: string): Series[] {
 /** The rows of docs/reference/metrics.md for what a node has given. */
 function rowsFor(text: string): string[] {
   const series = seriesIn(text)
-  return METRICS.map(({ name, type, help }) => {
+  return METRICS.map(({ name, help }) => {
     const own = series.find((each) => each.name.replace(/_bucket$/, '') === name)
     const labels = Object.keys(own?.labels ?? {}).filter((label) => label !== 'le')
     const shown = labels.length === 0 ? '' : `{${labels.join()}}`
-    return `| \`${name}${shown}\` | ${type} | ${help} |`
+    return `| \`${name}${shown}\` | ${help} |`
   })
 }
 
@@ -95,6 +95,11 @@ describe('http: metrics', () => {
       const doc = readFileSync(resolve(root, 'docs/reference/metrics.md'), 'utf8')
       const rows = doc.split('\n').filter((line) => /^\| `[a-z]+_/.test(line))
       expect(rows).toEqual(rowsFor(text + west.text))
+      const histograms = /^Names that end in .*$/m.exec(doc)![0]
+      for (const { name, type } of METRICS) {
+        const other = histograms.includes(`\`${name}\``) ? 'histogram' : 'gauge'
+        expect([name, type]).toEqual([name, name.endsWith('_total') ? 'counter' : other])
+      }
 
       const given = [...text.matchAll(/^# TYPE (\S+)/gm)].map(([, name]) => name)
       const missing = METRICS.map(({ name }) => name).filter((name) => !given.includes(name))
