@@ -11,8 +11,8 @@ export async function placeForCluster(
   name = 'cluster',
 ): Promise<{ data: string; base: number; flags: string[] }> {
   const data = join(await cleanup.directory(), name)
-  // `cluster add` takes the port after those of the three founders.
-  const base = await freePorts(4)
+  // `cluster add` and `replace` take the ports after those of the three founders.
+  const base = await freePorts(5)
   cleanup.add(async () => {
     for (const pid of (await pidsIn(data)).filter(isRunning)) process.kill(pid, 'SIGKILL')
   })

@@ -187,6 +187,29 @@ Examples:
       finish(await remove(ports, flags, io))
     })
   cluster
+    .command('replace')
+    .argument('<NODE>', 'port or address of the node, which may be running or dead')
+    .summary('start a new node that takes the place of another')
+    .description(
+      'Starts a node in the same datacenter and rack, and moves exactly the partitions of NODE to it while the cluster ' +
+        'serves requests. Then NODE ends and its directory is deleted; a dead node keeps its directory. If the change ' +
+        'is refused, the new node is removed again. After Ctrl-C, a move that has begun continues.',
+    )
+    .addOption(dataOption())
+    .option('--accept-loss', 'continue even if only dead nodes may have some acknowledged writes')
+    .addOption(configOption('settings file for the new node, as for cassio node'))
+    .option('--sync <MODE>', 'when writes reach the disk: group, periodic or none')
+    .option('--total-memory-bytes <SIZE>', 'memory for each node (default: a part of the machine)')
+    .option('--memory-bytes-max <SIZE>', 'memory for memtables and caches on each node')
+    .addOption(logLevelOption())
+    .option('--start-timeout-ms <MS>', 'how long the new node may take to join', '60000')
+    .option('--json', 'print one line of JSON when the old node has left')
+    .action(async (name: string, flags) => {
+      const { replace } =
+        require('../commands/cluster/replace') as typeof import('../commands/cluster/replace')
+      finish(await replace(name, flags, io))
+    })
+  cluster
     .command('status')
     .summary('show the processes and the members; exit code 1 unless all nodes are running')
     .addOption(dataOption())

@@ -52,9 +52,12 @@ export async function add(countText: string | undefined, given: AddFlags, io: Io
   const { rf: _, ...flags } = await withClusterSettings(given, io.environment)
   const stop = new StopRequest(['SIGINT', 'SIGTERM', 'SIGHUP'])
   const { signal } = stop
+  const limits = { startTimeoutMs, signal }
   try {
-    const { plan, started } = await whileLocked(flags.data, () => {
-      return startNodes(flags, count, io, { startTimeoutMs, signal })
+    const { plan, started } = await whileLocked(flags.data, async () => {
+      const running = await runningPlan(flags)
+      const ports = await freePortsAfter(running.plan, count, io)
+      return startNodes(running, { ports, datacenter: flags.datacenter }, io, limits)
     })
     const addresses = started.map(addressOf)
     const requested = { add: addresses, ...replicas }
@@ -83,10 +86,13 @@ export async function add(countText: string | undefined, given: AddFlags, io: Io
   }
 }
 
+export interface RunningPlan {
+  readonly plan: ClusterPlan
+  readonly state: ClusterState
+}
+
 /** Returns a running cluster's plan (its nodes and settings). @throws CassioError CASSIO_CONFIG */
-export async function runningPlan(
-  flags: PlanFlags,
-): Promise<{ plan: ClusterPlan; state: ClusterState }> {
+export async function runningPlan(flags: PlanFlags): Promise<RunningPlan> {
   const state = readState(flags.data)
   if (state === undefined || !state.nodes.some(isNodeRunning)) {
     const advice = `start it first: cassio cluster start --detach --data ${shellWord(flags.data)}`
@@ -98,33 +104,39 @@ export async function runningPlan(
   throw new CassioError('CASSIO_UNAVAILABLE', `the cluster in ${flags.data} has not formed yet`)
 }
 
-async function startNodes(
-  flags: PlanFlags & Pick<AddFlags, 'datacenter'>,
-  count: number,
+interface NewNodes {
+  readonly ports: readonly number[]
+  /** Default: that of the cluster's first node. */
+  readonly datacenter: string | undefined
+  readonly rack?: string
+}
+
+/** Starts nodes that join the cluster without a share. The caller must hold the directory's lock. */
+export async function startNodes(
+  { plan, state }: RunningPlan,
+  { ports: added, rack, datacenter = plan.sites?.get(plan.ports[0]!) }: NewNodes,
   io: Io,
   limits: { startTimeoutMs: number; signal: AbortSignal },
 ): Promise<{ plan: ClusterPlan; started: readonly number[] }> {
-  const { plan, state } = await runningPlan(flags)
-  const added = await freePortsAfter(plan, count, io)
-  const datacenter = flags.datacenter ?? plan.sites?.get(plan.ports[0]!)
+  const nodeFlags = [...plan.nodeFlags, ...(rack === undefined ? [] : ['--rack', rack])]
   const sites = datacenter && new Map(added.map((port) => [port, datacenter]))
   const grown = { ...plan, ...(sites && { sites }), ports: ascending(...plan.ports, ...added) }
   try {
-    const { processes, failures } = await launch(grown, added, {
+    const { processes, failures } = await launch({ ...grown, nodeFlags }, added, {
       ...limits,
       hasFormed: true,
       environment: io.environment,
-      onStarted: (started) => writeState(flags.data, stateOf(grown, state, started)),
+      onStarted: (started) => writeState(plan.directory, stateOf(grown, state, started)),
       onProgress: (line) => say(io, line),
     })
     for (const failure of failures) say(io, failure)
     await Promise.all(processes.map((each) => each.release()))
     const started = processes.map(({ port }) => port)
     const present = { ...grown, ports: ascending(...plan.ports, ...started) }
-    writeState(flags.data, stateOf(present, state, processes))
+    writeState(plan.directory, stateOf(present, state, processes))
     return { plan: present, started }
   } catch (error) {
-    writeState(flags.data, state)
+    writeState(plan.directory, state)
     throw error
   }
 }
@@ -134,7 +146,7 @@ function ascending(...ports: number[]): number[] {
 }
 
 /** Finds free ports. Skips ports with a former member's data, as such a node cannot rejoin. */
-async function freePortsAfter(plan: ClusterPlan, count: number, io: Io): Promise<number[]> {
+export async function freePortsAfter(plan: ClusterPlan, count: number, io: Io): Promise<number[]> {
   const { directory, ports, cassandra } = plan
   const free: number[] = []
   const takeIfFree = async (port: number): Promise<void> => {

@@ -131,13 +131,14 @@ function describeLoss(plan: ClusterPlan, lostPorts: readonly number[]): string {
   const data = shellWord(plan.directory)
   const directories = lostPorts.map((port) => nodeDirectory(plan.directory, port)).join(', ')
   const [node, it] = lostPorts.length === 1 ? ['node', 'it'] : ['nodes', 'them']
+  const replacements = lostPorts
+    .map(plan.cassandra ? addressOf : nameOf)
+    .map((name) => `cassio cluster replace ${name} --data ${data}`)
   return [
     `warning: the data of the ${node} on ${describePorts(lostPorts)} is gone (${directories}); ` +
       `the cluster continues without ${it}`,
     `  if it was only moved: move it back, then cassio cluster start --detach --data ${data}`,
-    `  if not: replace ${it}: ` +
-      `cassio cluster add ${lostPorts.length} --data ${data}, then ` +
-      `cassio cluster remove ${lostPorts.map(plan.cassandra ? addressOf : nameOf).join(' ')} --data ${data}`,
+    `  if not: ${replacements.join(', then ')}`,
   ].join('\n')
 }
 

@@ -11,10 +11,14 @@ import type { VerbClient } from '../../verbs/client'
 import { openClient } from '../connect'
 import { connectSettings } from './connect-settings'
 
+/** For requests that Ctrl-C must not cut short. A second Ctrl-C still ends the process. */
+export const NEVER_ABORTED: AbortSignal = new AbortController().signal
+
 /**
  * Changes the members of a local cluster, and waits until all data is in place. It does not ask for
  * confirmation: local clusters are for trying things out, and every change can be undone.
  *
+ * @param onBegun Called once the cluster has accepted the change.
  * @returns the epoch of the map with the change.
  * @throws CassioError
  */
@@ -23,6 +27,7 @@ export async function changeMembers(
   requestFor: (members: readonly ClusterMember[]) => MembersRequest,
   io: Io,
   signal: AbortSignal,
+  onBegun: () => void = () => {},
 ): Promise<number> {
   const { client, connected } = openClient(connectSettings(plan, io))
   const progress = new ProgressLine(io.errors, () => performance.now())
@@ -34,8 +39,10 @@ export async function changeMembers(
   try {
     await connected
     const begun = await begin(client, requestFor(client.clusterMap().members), signal)
+    onBegun()
     const { epoch } = begun
     for (const note of begun.plan?.notes ?? []) say(io, note)
+    if (signal.aborted) sayMoveContinues()
     signal.addEventListener('abort', sayMoveContinues, { once: true })
     await followMove(client, epoch, { signal }, (move) => progress.show(renderMoveProgress(move)))
     return epoch
@@ -49,7 +56,9 @@ export async function changeMembers(
 async function begin(client: VerbClient, requested: MembersRequest, signal: AbortSignal) {
   for (;;) {
     const planned = await askVoters(client, { action: 'plan', wish: requested }, { signal })
-    const begun = await beginChange(client, requested, planned, { signal })
+    signal.throwIfAborted()
+    // Without the answer, the command could not say whether the change has begun.
+    const begun = await beginChange(client, requested, planned, { signal: NEVER_ABORTED })
     if (begun !== undefined) return begun
   }
 }

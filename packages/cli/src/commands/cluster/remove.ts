@@ -56,14 +56,10 @@ export async function remove(
     }
     const staying = { ...plan, ports: plan.ports.filter((port) => !ports.includes(port)) }
     const epoch = await changeMembers(staying, requestFor, io, stop.signal)
-    await untilLeft(flags.data, ports)
-    await whileLocked(flags.data, async () => forget(flags.data, ports, live))
+    await forgetOnceLeft(flags.data, ports, live)
     const removed = ports.map(addressOf)
     say(io, `${removed.join(', ')} ${ports.length === 1 ? 'has' : 'have'} left the cluster`)
-    if (plan.cassandra && ports.includes(CASSANDRA_PORT)) {
-      const [usual, other] = [CASSANDRA_PORT, staying.ports[0]!].map(addressOf)
-      say(io, `warning: drivers look for ${usual} by default; give them ${other}`)
-    }
+    warnIfDriversLost(staying, ports, io)
     if (flags.json) {
       const addresses = staying.ports.map(addressOf)
       io.output.write(`${JSON.stringify({ directory: flags.data, addresses, removed, epoch })}\n`)
@@ -77,8 +73,15 @@ export async function remove(
   }
 }
 
+/** Warns if a node has left at the address where Cassandra's drivers connect by default. */
+export function warnIfDriversLost(staying: ClusterPlan, left: readonly number[], io: Io): void {
+  if (!staying.cassandra || !left.includes(CASSANDRA_PORT)) return
+  const [usual, other] = [CASSANDRA_PORT, staying.ports[0]!].map(addressOf)
+  say(io, `warning: drivers look for ${usual} by default; give them ${other}`)
+}
+
 /** Returns the port of the node `name`, which is a port or an address. @throws CassioError */
-function portNamed(name: string, { directory, ports }: ClusterPlan): number {
+export function portNamed(name: string, { directory, ports }: ClusterPlan): number {
   // If nodes share a TCP port, its number alone names none of them.
   const shortName: (port: number) => string = ports.some(hasOwnHost) ? addressOf : String
   const port = ports.find((each) => name === shortName(each) || name === addressOf(each))
@@ -87,6 +90,16 @@ function portNamed(name: string, { directory, ports }: ClusterPlan): number {
     `no node of the cluster in ${directory} is called ${name}`,
     `Its nodes are ${ports.map(shortName).join(', ')}.`,
   )
+}
+
+/** Waits until the nodes on `ports` have left, and then forgets them. @throws CassioError */
+export async function forgetOnceLeft(
+  directory: string,
+  ports: readonly number[],
+  drained: readonly number[],
+): Promise<void> {
+  await untilLeft(directory, ports)
+  await whileLocked(directory, async () => forget(directory, ports, drained))
 }
 
 const LEAVE_TIMEOUT_MS = 30_000

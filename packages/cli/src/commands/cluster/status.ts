@@ -56,7 +56,7 @@ export async function status(flags: StatusFlags, io: Io): Promise<number> {
 /** Omits nodes that have left the cluster, so that their exit is not shown as a death. */
 async function withoutLeavers(directory: string, state: ClusterState): Promise<ClusterState> {
   const { nodes } = state
-  if (nodes.every((node) => node.process === null || isNodeRunning(node))) return state
+  if (nodes.every(isNodeRunning) || nodes.every((node) => node.process === null)) return state
   const ports = nodes.map(({ port }) => port)
   const founding = foundingOf(await findFoundings(directory, ports), ports)
   if (founding === undefined) return state

@@ -104,6 +104,7 @@ export const VERB_NEEDS: Readonly<Record<string, Need>> = {
   'cluster start': 'root',
   'cluster add': 'root',
   'cluster remove': 'root',
+  'cluster replace': 'root',
   'cluster status': 'metrics',
   // This command only sends signals to processes.
   'cluster stop': 'anyone',
