@@ -71,7 +71,7 @@ const SERVER_LAYERS = {
   base: ['common', 'telemetry', 'transport', 'clock'],
   cluster: [
     ...['topology', 'gossip', 'access/needs', 'access'],
-    ...within('members', ['rebalance', 'backups', 'plan']),
+    ...within('members', ['rebalance', 'backups', 'plan', 'autopilot']),
     'health',
   ],
   replication: [

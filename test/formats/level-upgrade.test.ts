@@ -92,7 +92,7 @@ describe('processes: upgrade to the latest feature level', () => {
         const { code, stderr } = await last.exited
         expect([code === 0, last.hasSaid('listening')]).toEqual([false, false])
         expect(stderr).toMatch(
-          /format 4.* a later version|version 4 is unknown|supports only [157]/,
+          /format 4.* a later version|version 4 is unknown|supports only [1578]/,
         )
       })
       await callsGoOn()

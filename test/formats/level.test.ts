@@ -2,7 +2,7 @@ import { readdir, readFile } from 'node:fs/promises'
 import { dirname, join, relative } from 'node:path'
 import { CassioClient } from '@cassiopeia/client'
 import { type Disk, Simulation } from '@cassiopeia/env'
-import { FEATURE_LEVEL_MAX } from '@cassiopeia/protocol'
+import { FEATURE_LEVEL_MAX, FeatureLevel } from '@cassiopeia/protocol'
 import { startNode } from '@cassiopeia/server'
 
 /** Each level has a data directory here, which `make-level.js` has made. */
@@ -49,6 +49,8 @@ test.each(LEVELS)('formats: a data directory of feature level %d: opens whole', 
     await client.access.addUser('anna')
     expect(node.access.directory.access.users.map(({ name }) => name)).toEqual(['anna', 'ryan'])
     expect(node.featureLevel).toBe(level)
+    const { removeDeadAfterMs } = await client.members()
+    expect(removeDeadAfterMs).toBe(level < FeatureLevel.autopilot ? undefined : 1_800_000)
     await client.disconnect()
     await node.close()
   })

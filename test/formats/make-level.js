@@ -45,6 +45,7 @@ async function main() {
   await cluster.run(client.connect())
   const values = await cluster.run(fill(client))
   await cluster.run(client.access.addUser('ryan'))
+  await cluster.run(client.members({ action: 'change', change: { removeDeadAfterMs: 1_800_000 } }))
   await cluster.run(client.disconnect())
   await cluster.close()
   const { disk } = cluster.machine(0)

@@ -178,7 +178,7 @@ testSeeds('fuzz: native requests: no accident, and the node goes on', 1, (seed) 
 testSeeds('fuzz: native handshakes: no accident, and the node goes on', 1, (seed) =>
   fuzzNode(seed, { secret: SECRET }, async ({ cluster, address, mutator, judge }) => {
     const nonce = Buffer.alloc(32)
-    const peer = { nodeId: 'other', address: '2.invalid:9000', generation: 1, featureLevelMax: 8 }
+    const peer = { nodeId: 'other', address: '2.invalid:9000', generation: 1, featureLevelMax: 9 }
     const hellos = [
       { protocol: 1, role: 'client', nonce, dataTypes: 2, knowsLeaving: true },
       { protocol: 1, role: 'peer', nonce, ...peer },

@@ -59,6 +59,7 @@ export {
   type Ability,
   type AccessAnswer,
   type AuditEntry,
+  type AutomaticChange,
   type BackupStatus,
   CassioError,
   type Category,

@@ -15,7 +15,7 @@ describe('a cut', () => {
     await fill(300, 'new')
     await cluster.advance(PIN_IDLE_MS + 5_000)
     expect(await read(taken)).toEqual({ ...filled(200), 'k/0': null })
-    expect(taken).toMatchObject({ isIncrement: false, partitionBits: 10, featureLevel: 8 })
+    expect(taken).toMatchObject({ isIncrement: false, partitionBits: 10, featureLevel: 9 })
     expect(taken.heldMs).toBeLessThan(100)
     await cluster.run(taken.close())
     await expect(read(taken)).rejects.toMatchObject({ code: 'CASSIO_ABORTED' })

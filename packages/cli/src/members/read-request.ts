@@ -27,11 +27,18 @@ export function parseRequest(input: VerbInput): MembersRequest | undefined {
     ...listed('home', names(input, 'home', 'datacenter')),
     ...listed('lost', names(input, 'lost', 'datacenter')),
     ...listed('place', pairs(input, 'place', PLACE_SYNTAX).map(asPlace)),
+    ...readRemoval(input),
   }
   const isEmpty = Object.keys(requested).length === 0
   if (isEmpty && !input.flag('accept-loss')) return undefined
   if (isEmpty) throw invalid('--accept-loss needs --remove or --replace, or --lost')
   return { ...requested, ...(input.flag('accept-loss') ? { acceptLoss: true } : {}) }
+}
+
+function readRemoval(input: VerbInput): MembersRequest {
+  const name = 'remove-dead-after'
+  const removeDeadAfterMs = input.text(name) === 'off' ? null : input.durationMs(name)
+  return removeDeadAfterMs === undefined ? {} : { removeDeadAfterMs }
 }
 
 /** Reads `--rf 3`, or `--rf east=3,west=3`. */

@@ -1,4 +1,5 @@
 import {
+  type AutomaticChange,
   formatLabels,
   type MemberStatus,
   type MembersPlan,
@@ -11,6 +12,7 @@ import { adviseOnLanes, machinesIn, renderDegraded, renderLanes, withLanes } fro
 import type { Style } from './style'
 import { type Column, compareAddresses, renderTable } from './table'
 import { formatBytes, formatDuration } from './units'
+import { renderMessage } from './value'
 
 const STEPS = Object.freeze({
   fill: 'fill',
@@ -64,12 +66,33 @@ function renderRole({ role = 'normal' }: MemberStatus, style: Style): string {
   return role === 'normal' ? role : style.yellow(role)
 }
 
+/** Shows what the cluster will do by itself and when, or what stands in the way. Pure. */
+export function renderAutopilot(status: NodeStatus): string {
+  const setting = status.removeDeadAfterMs === undefined ? [] : [renderRemovalSetting(status)]
+  return [...setting, ...(status.automaticChanges ?? []).map(renderAutomaticChange)].join('\n')
+}
+
+export function renderRemovalSetting(setting: Pick<NodeStatus, 'removeDeadAfterMs'>): string {
+  const { removeDeadAfterMs: ms } = setting
+  if (ms === undefined) return 'dead nodes stay until you remove them'
+  return `dead nodes are removed after ${formatDuration(ms)}`
+}
+
+function renderAutomaticChange({ action, nodes, inMs, obstacle }: AutomaticChange): string {
+  const change = `${action} ${nodes.join(', ')}`
+  if (inMs === null) return renderMessage(`cannot ${change} automatically: ${obstacle}`)
+  const time = inMs === 0 ? 'now' : `in ${formatDuration(Math.ceil(inMs / 1_000) * 1_000)}`
+  return renderMessage(`will ${change} ${time}`)
+}
+
 /** Suggests commands for members that need attention. Pure. */
 export function adviseOnMembers(status: NodeStatus): string[] {
   const { replicationFactor, scheme } = status
   const members = machinesIn(status)
   const holders = members.filter(({ role }) => role !== 'joined')
+  const automatic = (status.automaticChanges ?? []).filter(({ action }) => action !== 'remove')
   const joined = members
+    .filter(({ address }) => !automatic.some(({ nodes }) => nodes.includes(address)))
     .filter((each) => each.role === 'joined' && each.state === 'alive')
     // A node that lost its disk twice is listed twice. Keep one entry per address.
     .filter(({ address }, i, all) => all.findIndex((each) => each.address === address) === i)

@@ -16,7 +16,7 @@ import { renderDatacenters } from './datacenters'
 import { renderIndexes } from './indexes'
 import { renderKeyspaces } from './keyspaces'
 import { machinesIn, renderDegraded, renderLanes, withLanes } from './machines'
-import { renderMove } from './members'
+import { renderAutopilot, renderMove } from './members'
 import { renderProblems } from './problems'
 import type { Style } from './style'
 import { type Column, compareAddresses, renderTable } from './table'
@@ -34,6 +34,7 @@ export function renderStatus(status: NodeStatus, verbose: boolean, style: Style)
     status.keyspaces ? renderKeyspaces(status.keyspaces, style) : '',
     renderIndexes(status, style),
     status.move ? renderMove(status.move) : '',
+    renderAutopilot(status),
     renderOldest(status, style),
     (status.backups ?? []).map((backup) => renderBackup(backup, style)).join('\n'),
     status.files ? renderFiles(status.files) : '',

@@ -81,7 +81,7 @@ could not start or continue because of a passing problem: start it again.
 
 /** The flags that `--help` shows. The others are for tuning or for rare faults. */
 const USUAL_FLAGS: readonly string[] = Object.freeze([
-  ...['listen', 'advertise', 'data', 'members', 'join', 'found', 'rf', 'partition-bits'],
+  ...['listen', 'advertise', 'data', 'members', 'join', 'add', 'found', 'rf', 'partition-bits'],
   ...['cassandra', 'datacenter', 'rack', 'label', 'replicas', 'home', 'default-level'],
   ...['secret-file', 'tls', 'tls-cert', 'tls-key', 'tls-ca', 'tls-names'],
   ...['log-level', 'log-format', 'log-file', 'audit-log'],

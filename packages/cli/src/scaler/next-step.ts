@@ -1,5 +1,7 @@
 import type { MembersRequest, Scheme } from '@cassiopeia/protocol'
-import { asMachines, type ObservedMachine, type ObservedMember } from './machines'
+import { loadMachineRules, type ObservedMachine, type ObservedMember } from '@cassiopeia/server'
+
+const { asMachines, isAwaited, PATIENCE_MS, replacementOf } = loadMachineRules()
 
 /** Settings for a Kubernetes StatefulSet that is one of several datacenters of a cluster. */
 export interface Site {
@@ -44,12 +46,6 @@ export type Step = { readonly text: string } & (
   /** 'wait': the obstacle should pass by itself. 'blocked': an operator probably has to act. */
   | { readonly kind: 'wait' | 'blocked' | 'done' }
 )
-
-/**
- * How long the scaler waits for a pod to start. It then warns, and adds the other new pods without
- * the late one, so that a pod that cannot be scheduled does not hold back those that run.
- */
-export const PATIENCE_MS = 120_000
 
 const RECOVER_ADVICE =
   'If their volumes are lost for good, another node has to take over with the setting recover'
@@ -185,11 +181,6 @@ export function nextStep(observation: Observation): Step {
   return { kind: 'done', text: `${subject} has ${count(replicas, 'node')}, as wanted` }
 }
 
-/** Whether a member has no share, and cannot get one yet. */
-function isAwaited({ role, isAlive, lacksLanes }: Member): boolean {
-  return (role !== 'normal' && lacksLanes) || (role === 'joined' && !isAlive)
-}
-
 /** The sum of the replication factors of the datacenters that the StatefulSet's members are in. */
 function factorOf({ replicationFactor, scheme }: ObservedCluster, own: readonly Member[]): number {
   if (scheme === undefined) return replicationFactor
@@ -223,21 +214,17 @@ const FOREIGN = -1
 interface Member extends ObservedMachine {
   /** The ordinal of the member's pod: 2 for NAME-2. */
   readonly pod: number
-  /** Whether a newer member answers at this address, so this member's volume is lost. */
-  readonly isSucceeded: boolean
 }
 
 function withPodNumbers(
   { name, domain }: Observation,
   members: readonly ObservedMachine[],
 ): Member[] {
-  const answering = new Set(members.filter(({ isAlive }) => isAlive).map(({ address }) => address))
   return members.map((member) => {
     const [, set, number] = /^([^.:]+)-(0|[1-9]\d{0,3})[.:]/.exec(member.address) ?? []
-    const isSucceeded = !member.isAlive && answering.has(member.address)
     const isInDomain =
       domain === undefined || member.address.startsWith(`${name}-${number}.${domain}:`)
-    return { ...member, isSucceeded, pod: set === name && isInDomain ? Number(number) : FOREIGN }
+    return { ...member, pod: set === name && isInDomain ? Number(number) : FOREIGN }
   })
 }
 
@@ -263,31 +250,15 @@ function hasMajority(members: readonly Member[], pods: number): boolean {
   )
 }
 
-/**
- * Replaces all members with lost volumes in one change. The cluster then sees the whole loss, and
- * refuses the change if acknowledged writes may have existed only on those volumes.
- */
 function replaceLost(
   members: readonly Member[],
   name: string,
   kind: 'wait' | 'blocked',
 ): Step | undefined {
-  const lost = members.filter(({ isSucceeded, role }) => isSucceeded && role !== 'joined')
-  const damaged = members.filter(({ lostLanes }) => lostLanes.length > 0)
-  if (lost.length + damaged.length === 0) return undefined
-  const replace = damaged.flatMap(({ lostLanes }) => lostLanes)
-  const remove: string[] = []
-  for (const { id, address } of lost) {
-    const heir = members.find((each) => each.address === address && each.isAlive)!
-    if (isAwaited(heir)) return { kind, text: `waiting for ${podNames(name, [heir])} to join` }
-    const isFree = heir.role === 'joined' && replace.every(({ by }) => by !== heir.id)
-    if (isFree) replace.push({ old: id, by: heir.id })
-    else remove.push(id)
-  }
-  return change(
-    { ...(replace.length > 0 && { replace }), ...(remove.length > 0 && { remove }) },
-    `replacing the lost data of ${podNames(name, [...lost, ...damaged])}`,
-  )
+  const { lost, awaited, request } = replacementOf(members)
+  if (lost.length === 0) return undefined
+  if (awaited.length > 0) return { kind, text: `waiting for ${podNames(name, awaited)} to join` }
+  return change(request, `replacing the lost data of ${podNames(name, lost)}`)
 }
 
 function removeGone(members: readonly Member[], pods: number): Step | undefined {

@@ -37,8 +37,7 @@ interface Sighting {
 
 /**
  * Scales a Kubernetes StatefulSet, and the cluster that runs in it, to a given number of nodes.
- * - `next-step.ts` decides what to do next.
- * - `machines.ts` takes the lanes of a pod as one member.
+ * - `next-step.ts` decides what to do next, partly by the rules of the nodes' autopilot.
  * - `stateful-set.ts` sends the requests to Kubernetes.
  *
  * Each round reads the number of pods and the cluster's members, and takes one step. A failed step

@@ -1,8 +1,10 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import { schemeOf } from '@cassiopeia/protocol'
+import { loadMachineRules, type ObservedMember } from '@cassiopeia/server'
 import { seeds } from '../../../../test/seed'
-import type { ObservedMember } from '../../src/scaler/machines'
-import { nextStep, type Observation, PATIENCE_MS, type Site } from '../../src/scaler/next-step'
+import { nextStep, type Observation, type Site } from '../../src/scaler/next-step'
+
+const { PATIENCE_MS } = loadMachineRules()
 
 /**
  * A member is the number of its pod, and letters: j has joined, d is draining, x does not answer,

@@ -41,6 +41,10 @@ export interface ClusterMember {
   readonly cores?: number
   /** Set on lane 0 of a founding machine, until the leader has given the other lanes their shares. */
   readonly awaitsLanes?: boolean
+  /** Set while it has no share, and runs with the option `add`. */
+  readonly asksShare?: boolean
+  /** Set if only an operator may give it a share, because of an earlier drain or cancel. */
+  readonly isHeld?: boolean
 }
 
 /** A member has no share of the data yet ('joined'), or is giving it away ('draining'). */
@@ -60,6 +64,8 @@ export interface RemovedMember {
   readonly machine?: string
   /** Its number on the machine. Absent if it ran without a supervisor. */
   readonly lane?: number
+  /** Set if it was drained, or was held itself. The next node at its address is then held. */
+  readonly isHeld?: boolean
 }
 
 /** Which members of one datacenter should hold which partition. */
@@ -150,6 +156,8 @@ export interface ClusterMap {
   readonly backups?: ClusterBackups
   /** The tables and user types of CQL. Absent until CQL is used, and in the maps of clients. */
   readonly cqlSchema?: CqlSchemaField
+  /** How long a node is dead before it is removed. Absent for never, and in the maps of clients. */
+  readonly removeDeadAfterMs?: number
   /** The feature level, which every member supports. It never falls. Absent while it is 0. */
   readonly featureLevel?: number
 }
@@ -172,6 +180,8 @@ export interface MapChange {
   readonly files?: FilesSetting
   readonly backups?: ClusterBackups
   readonly cqlSchema?: CqlSchemaField
+  /** 0 removes the field. */
+  readonly removeDeadAfterMs?: number
   /** Has no effect if the map already has a higher feature level. */
   readonly featureLevel?: number
   /** New replicas of partitions. Each of these partitions gets a new version. */
@@ -289,6 +299,7 @@ export function decodeClusterMap(bytes: Buffer): ClusterMap {
     ...parseBackups(map),
     ...parseFiles(map),
     ...parseCqlSchema(map),
+    ...parseRemoveDeadAfter(map),
   }
 }
 
@@ -332,6 +343,7 @@ export function decodeMapChange(bytes: Buffer, map: ClusterMap): MapChange {
     ...parseBackups(change!),
     ...parseFiles(change!),
     ...parseCqlSchema(change!),
+    ...parseRemoveDeadAfter(change!),
     ...(featureLevel === undefined ? {} : { featureLevel: parseLevel(featureLevel) }),
   }
 }
@@ -429,6 +441,13 @@ function parseCqlSchema(fields: Fields<MapChange>): Pick<ClusterMap, 'cqlSchema'
   const cqlSchema = parseCqlSchemaField(fields.cqlSchema)
   if (cqlSchema === undefined) throw invalidField('cqlSchema')
   return { cqlSchema }
+}
+
+function parseRemoveDeadAfter(fields: Fields<MapChange>): Pick<ClusterMap, 'removeDeadAfterMs'> {
+  const { removeDeadAfterMs: ms } = fields
+  if (ms === undefined) return {}
+  if (!isIntegerIn(ms, 0, Number.MAX_SAFE_INTEGER)) throw invalidField('removeDeadAfterMs')
+  return { removeDeadAfterMs: ms as number }
 }
 
 function parseCreated({

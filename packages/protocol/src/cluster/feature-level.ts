@@ -108,10 +108,12 @@ export const FeatureLevel = Object.freeze({
   labels: 8,
   /** A machine may run several members, which have the fields `machine`, `lane` and `cores`. */
   lanes: 8,
+  /** The map may have `removeDeadAfterMs`, and its members `asksShare` and `isHeld`. */
+  autopilot: 9,
 })
 
 /** The highest level that this release supports. */
-export const FEATURE_LEVEL_MAX: number = 8
+export const FEATURE_LEVEL_MAX: number = 9
 
 /** The manifest has two bytes for a level. */
 const LEVEL_LIMIT = 0xffff

@@ -37,6 +37,23 @@ export interface MembersRequest {
   }[]
   /** Continue even if the lost replicas may have been the only ones with acknowledged writes. */
   readonly acceptLoss?: boolean
+  /**
+   * From now on, the cluster removes a node that has been dead for this long, and restores its
+   * replicas. At least a minute; null for never, the default. Give no other field with it.
+   */
+  readonly removeDeadAfterMs?: number | null
+}
+
+/** A change of members that the cluster will make by itself. */
+export interface AutomaticChange {
+  /** 'add' and 'replace' follow from a node's option `add`, 'remove' from `removeDeadAfterMs`. */
+  readonly action: 'add' | 'replace' | 'remove'
+  /** The addresses of the machines, HOST:PORT. */
+  readonly nodes: readonly string[]
+  /** The time until the change begins; null while there is an `obstacle`. */
+  readonly inMs: number | null
+  /** What stands in the way, with the command to type if there is one. */
+  readonly obstacle?: string
 }
 
 /** The call `members` as it is sent. Any node accepts it. */
@@ -68,6 +85,8 @@ export interface MembersAnswer {
   readonly plan?: MembersPlan
   /** The progress of the current change; null if no data is moving. */
   readonly move: MoveProgress | null
+  /** How long a node is dead before the cluster removes it. Absent for never. */
+  readonly removeDeadAfterMs?: number
 }
 
 /** The data that a change of members will move, and how long that takes. */
@@ -189,6 +208,8 @@ export interface JoinParams {
   readonly machine?: string | undefined
   readonly lane?: number | undefined
   readonly cores?: number | undefined
+  /** The node's option `add`. */
+  readonly add?: boolean
   /** As in the handshake message `Welcome`. Absent from nodes of earlier releases. */
   readonly mapFormat?: number
   /** The highest feature level that the node supports. */

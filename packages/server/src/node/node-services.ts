@@ -245,6 +245,7 @@ function connectCluster(
     repair,
     mover,
     move: () => all().members.watch.progress,
+    automaticChanges: () => all().members.automaticChanges,
     askLeader: async (deadlineMs) => {
       const answer = await all().members.answer('members', { action: 'progress' }, '', deadlineMs)
       return (answer as MembersAnswer).epoch
@@ -283,6 +284,7 @@ function connectCluster(
     calls,
     store,
     damage,
+    audit: parts.audit,
     hasAcceptedDamage: parts.selfRepair.hasAccepted,
     requireNoLeftovers: () => all().leftovers.requireNone(),
     loads,

@@ -36,3 +36,8 @@ export function loadLanes(): typeof import('./lane-directories') {
 export function loadSalvage(): typeof import('./salvage') {
   return require('./salvage')
 }
+
+/** Loads the rules that `cassio scaler` shares with the nodes. */
+export function loadMachineRules(): typeof import('../cluster/members/autopilot/machines') {
+  return require('../cluster/members/autopilot/machines')
+}

@@ -7,10 +7,12 @@ import { parseRequest, withWholeAddresses } from '../../members/read-request'
 import { planByMachine } from '../../output/machines'
 import {
   adviseOnMembers,
+  renderAutopilot,
   renderMemberList,
   renderMembersPlan,
   renderMove,
   renderMoveProgress,
+  renderRemovalSetting,
 } from '../../output/members'
 import { renderProblems } from '../../output/problems'
 import { toJson } from '../../output/value'
@@ -56,6 +58,11 @@ export const members: Verb = {
       summary: 'correct these names, before the first --rf by datacenter',
     },
     { name: 'accept-loss', summary: 'continue even if all replicas of some writes may be lost' },
+    {
+      name: 'remove-dead-after',
+      value: 'DURATION',
+      summary: 'from now on remove a node that is dead for this long; off by default',
+    },
     { name: 'cancel', summary: 'undo the change that is in progress' },
     { name: 'plan', summary: 'only show what would move' },
     { name: 'yes', summary: 'do not ask for confirmation, for scripts' },
@@ -70,10 +77,11 @@ export const members: Verb = {
     'members --add west --rf west=3',
     'members --drain west --rf west=0',
     'members --lost east --home west --accept-loss',
+    'members --remove-dead-after 30m',
     'members --cancel',
   ],
   notes:
-    'A new node must join first: cassio node --join 10.0.0.1:9000 --data DIR. Several options make one change, which ' +
+    'A new node must join first: cassio node --join 10.0.0.1:9000 --data DIR. With --add there, it takes its share by itself. Several options make one change, which ' +
     'moves as little data as possible. Name nodes by address, or by the beginning of an id. The name of a ' +
     'datacenter stands for all its nodes, and --rf changes only the datacenters that it names. The verb shows what will ' +
     'move, asks for confirmation, and then shows the progress. After Ctrl-C the move continues; members without ' +
@@ -91,6 +99,7 @@ export const members: Verb = {
     if (input.values('select').length > 0 && (requested !== undefined || input.flag('cancel'))) {
       throw invalid('--select only lists members, and cannot be combined with a change')
     }
+    if (requested?.removeDeadAfterMs !== undefined) return setRemoval(call, requested)
     if (requested !== undefined) return change(call, requested)
     return input.flag('cancel') ? cancel(call) : list(call)
   },
@@ -111,8 +120,9 @@ async function list(call: VerbCall): Promise<VerbOutcome> {
     renderProblems(problems, style),
     members.length > 0 ? renderMemberList(selected, style) : 'no member matches',
     move === null ? '' : renderMove(move),
+    renderAutopilot(status),
   ].filter((part) => part !== '')
-  const { epoch, replicationFactor, scheme } = status
+  const { epoch, replicationFactor, scheme, removeDeadAfterMs, automaticChanges } = status
   await print(
     parts.join('\n\n'),
     toJson({
@@ -122,11 +132,24 @@ async function list(call: VerbCall): Promise<VerbOutcome> {
       members,
       ...(machines && { machines }),
       move,
+      ...(removeDeadAfterMs && { removeDeadAfterMs }),
+      ...(automaticChanges && { automaticChanges }),
     }),
   )
   if (move === null) for (const advice of adviseOnMembers(status)) note(advice)
   if (move !== null && input.flag('wait')) await showMoveUntilDone(call, client, epoch)
   return members.length > 0 ? 'found' : 'missing'
+}
+
+/** Needs no confirmation, because no data moves before the time has passed. */
+async function setRemoval(call: VerbCall, wish: MembersRequest): Promise<VerbOutcome> {
+  if (call.input.flag('plan'))
+    throw invalid('--remove-dead-after moves no data, so it has no --plan')
+  const client = await call.connect()
+  const answer = await askVoters(client, { action: 'change', wish }, call.request)
+  const { epoch, removeDeadAfterMs = null } = answer
+  await call.print(renderRemovalSetting(answer), { epoch, removeDeadAfterMs })
+  return 'found'
 }
 
 async function change(call: VerbCall, given: MembersRequest): Promise<VerbOutcome> {

@@ -82,6 +82,11 @@ export interface NodeOptions {
    */
   readonly rejoin?: boolean | undefined
   /**
+   * After joining, this node takes its share of the data, or replaces the member that had its
+   * address. That never undoes an operator's drain or cancel. Needs `join`. Default false.
+   */
+  readonly add?: boolean | undefined
+  /**
    * Versions up to 0.3.0 could store keys whose prefix is now reserved. This renames such keys on
    * this node: their second byte becomes 01. Default false.
    */
@@ -418,6 +423,11 @@ export const NODE_OPTION_TABLE: OptionTable<CurrentOptions> = Object.freeze({
     type: 'flag',
     default: false,
     doc: "Take Cassandra's defaults, port 9042 and datacenter1; without members or join, found a cluster.",
+  },
+  add: {
+    type: 'flag',
+    default: false,
+    doc: 'After joining, take a share of the data, or replace the member that had this address.',
   },
   rejoin: {
     type: 'flag',
@@ -1059,6 +1069,9 @@ function check(parsed: NodeSettings, options: NodeOptions): string[] {
       'a node needs one of members (all nodes that found a cluster together), join (nodes of an existing ' +
         'cluster) and found (a new cluster with this node alone)',
     )
+  }
+  if (parsed.add === true && parsed.join === undefined) {
+    violations.push('add needs join, the cluster in which this node takes a share')
   }
   if (parsed.rejoin === true && listOf(parsed.join).length === 0) {
     violations.push('rejoin needs join, the nodes that it asks')

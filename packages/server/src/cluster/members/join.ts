@@ -76,6 +76,7 @@ export function joinedMap(
     cores,
     awaitsLanes,
     labels: _,
+    asksShare: _asked,
     ...kept
   }: ClusterMember = known ?? {
     id,
@@ -85,6 +86,7 @@ export function joinedMap(
     weight,
     state: 'normal',
     phase: 'joined',
+    ...(isHeldAddress(map, machineAddress(who)) && { isHeld: true }),
     ...machineFields(map, who),
   }
   if (known !== undefined && lane !== (who.lane ?? 0)) {
@@ -96,6 +98,7 @@ export function joinedMap(
     address,
     ...laneFields(who),
     ...(labels && { labels }),
+    ...(asksShare(map, kept, who) && { asksShare: true }),
     ...(awaitsLanes && cores === who.cores && { awaitsLanes }),
   }
   const others = map.members.filter((each) => each.id !== id)
@@ -109,8 +112,32 @@ export function isUpToDate(map: ClusterMap, known: ClusterMember, who: JoinParam
     known.address === who.address &&
     known.lane === lane &&
     known.cores === cores &&
+    (known.asksShare === true) === asksShare(map, known, who) &&
     formatLabels(known.labels) === formatLabels(labelsIn(map, who))
   )
+}
+
+/** Like labels, the option `add` waits for its feature level, and each start sets it anew. */
+function asksShare(
+  map: ClusterMap,
+  { phase }: Pick<ClusterMember, 'phase'>,
+  { add }: JoinParams,
+): boolean {
+  return add === true && phase === 'joined' && featureLevelOf(map) >= FeatureLevel.autopilot
+}
+
+/**
+ * Whether an operator has taken the share of the last machine at this address. A drained node may
+ * return under a new id, by `--rejoin` or in a new container. Its `--add` must not undo the drain.
+ */
+function isHeldAddress(map: ClusterMap, address: string): boolean {
+  if (featureLevelOf(map) < FeatureLevel.autopilot) return false
+  const present = map.members.filter((each) => machineAddress(each) === address)
+  if (present.length > 0)
+    return present.every(({ phase, isHeld }) => isHeld || phase === 'draining')
+  const former = map.removed.filter((each) => machineAddress(each) === address)
+  const last = former.filter(({ epoch }) => epoch === former.at(-1)!.epoch)
+  return last.length > 0 && last.every(({ isHeld }) => isHeld)
 }
 
 /** Below their feature level, labels wait. The node announces them again when the level rises. */
@@ -168,6 +195,7 @@ export function joinParamsOf(settings: NodeSettings, id: string): JoinParams {
     weight,
     mapFormat: MAP_FORMAT,
     featureLevelMax,
+    ...(settings.add && { add: true }),
     ...(labels && { labels }),
     ...(lane && { lane: lane.index, cores: lane.cores }),
     ...(lane?.machine && { machine: lane.machine }),

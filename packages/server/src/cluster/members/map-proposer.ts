@@ -152,6 +152,6 @@ export class MapProposer {
 }
 
 function changesGoal(change: MapChange): boolean {
-  const others = ['epoch', 'access', 'voters', 'backups', 'cqlSchema']
+  const others = ['epoch', 'access', 'voters', 'backups', 'cqlSchema', 'removeDeadAfterMs']
   return Object.entries(change).some(([name, to]) => to !== undefined && !others.includes(name))
 }

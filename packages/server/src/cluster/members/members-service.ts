@@ -9,6 +9,7 @@ import {
 } from '@cassiopeia/env'
 import {
   type AccessEdit,
+  type AutomaticChange,
   asUnknown,
   CassioError,
   type ClusterMap,
@@ -34,6 +35,7 @@ import type { NodeSettings } from '../../base/common/options'
 import type { LoopTime } from '../../base/transport/loop-time'
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { EditDecision } from '../access/access-calls'
+import type { AuditLog } from '../access/audit-log'
 import type { HashedPassword } from '../access/edit-access'
 import { EditMemory, recordStale, StaleEdit } from '../access/edit-memory'
 import { changeOnce, editOnce } from '../access/edit-once'
@@ -44,6 +46,7 @@ import { checkAllReadAccess } from '../topology/map-format'
 import type { Membership } from '../topology/membership'
 import type { NodeIdentity } from '../topology/node-identity'
 import { chooseVoters, votersOf } from '../topology/voters'
+import type { Autopilot } from './autopilot-service'
 import {
   backupChange,
   checkRestoreRun,
@@ -123,6 +126,7 @@ export interface MembersServiceParts {
   readonly random: Random
   readonly time: LoopTime
   readonly logger: Logger
+  readonly audit: Pick<AuditLog, 'note'>
   readonly stamper: Pick<Stamper, 'passedMs' | 'reading'>
   readonly tuning?: Tuning | undefined
 }
@@ -145,7 +149,8 @@ interface Passed {
  * change, and then moves partitions until their replicas match the map's target placement.
  *
  * `plan/` computes a change of members, and `rebalance/` moves the partitions. `backups/` edits
- * what the map records about backups. `MapProposer` hands the changes to Raft.
+ * what the map records about backups. `Autopilot` makes the changes that need no operator.
+ * `MapProposer` hands the changes to Raft.
  */
 export class MembersService {
   private readonly rebalancer: Rebalancer
@@ -166,6 +171,8 @@ export class MembersService {
   private readonly recovery: VoterRecovery
   private readonly takeover: Takeover
   private foundingLanes: FoundingLanes | undefined
+  /** Exists while this node leads, and the map asks for automatic changes. */
+  private autopilot: Autopilot | undefined
 
   /** Decides on a change of the CQL schema. The node sets it, since tables lie above this layer. */
   decideSchema!: (call: SchemaEditCall, propose: Propose) => ReturnType<Leader['schema-edit']>
@@ -191,6 +198,11 @@ export class MembersService {
   /** This node's own entry for the cluster map. */
   get own(): JoinParams {
     return joinParamsOf(this.parts.settings, this.parts.identity.nodeId)
+  }
+
+  /** Empty unless this node leads the voters. */
+  get automaticChanges(): readonly AutomaticChange[] {
+    return this.autopilot?.changes ?? []
   }
 
   /** @param from The id of the node that asks; empty for a client. */
@@ -309,6 +321,7 @@ export class MembersService {
     damage.tick(time.nowMs, store, (partitions) => this.rebuild(partitions))
     this.recovery.tick(view)
     if (view.map.backups?.holds !== undefined) this.tendHolds(view.map)
+    this.tendAutopilot()
     if (!membership.changes.authority.isLeader) return
     this.noteTerm()
     if (membership.changes.authority.isBehind) {
@@ -558,10 +571,14 @@ export class MembersService {
     }
     const { action, wish: requested = {}, epoch, isRepeat = false } = params
     const isPlanned = action !== 'progress' && action !== 'cancel'
+    if (isPlanned && requested?.removeDeadAfterMs !== undefined) {
+      return this.setRemoval(params, deadlineMs)
+    }
     const gathered = isPlanned ? await gatherFacts(this.parts, this.survey, requested) : undefined
     const map = authority.map!
     if (action === 'progress') {
-      return { epoch: map.epoch, move: watch.progressOf(map) ?? (await this.lastMapProgress()) }
+      const move = watch.progressOf(map) ?? (await this.lastMapProgress())
+      return { epoch: map.epoch, move, ...removalSettingOf(map) }
     }
     const { planChange, cancelChange, isFulfilled } = loadPlanner()
     if (action === 'plan') {
@@ -597,6 +614,26 @@ export class MembersService {
     })
     void this.rebalance()
     return { epoch: changed.epoch, ...(plan && { plan }), move: watch.progressOf(changed) }
+  }
+
+  /** Sets the time after which dead nodes are removed. A plan only checks the value. */
+  private async setRemoval(
+    params: MembersParams & Partial<EditId>,
+    deadlineMs?: number,
+  ): Promise<MembersAnswer> {
+    const { REMOVE_DEAD_AFTER_MS_MIN: usualMs, removalSettingChange } =
+      require('./autopilot/removal-setting') as typeof import('./autopilot/removal-setting')
+    const minMs = tuningOf(this.parts).threshold('autopilot.dead-ms-min', usualMs, usualMs)
+    const requested = parseRequest(params.wish)
+    if (requested.removeDeadAfterMs !== null) {
+      this.parts.membership.features.require(FeatureLevel.autopilot, 'removing dead nodes')
+    }
+    const map = await this.proposer.decide((current) => {
+      const change = removalSettingChange(current, requested, minMs)
+      if (params.action === 'plan') return undefined
+      return changeOnce(this.edits.recall(current, params), params, () => change)
+    }, deadlineMs)
+    return { epoch: map.epoch, move: this.watch.progressOf(map), ...removalSettingOf(map) }
   }
 
   /** Returns null once all live nodes have the last map of a change: only then is it finished. */
@@ -682,6 +719,16 @@ export class MembersService {
     void this.foundingLanes.tick(view)
   }
 
+  private tendAutopilot(): void {
+    const { isLeader, isBehind, map } = this.parts.membership.changes.authority
+    const isWanted = isLeader && !isBehind && asksForAutopilot(map!)
+    if (!isWanted) this.autopilot = undefined
+    else {
+      this.autopilot ??= new (loadAutopilot().Autopilot)(this.parts, this.proposer, this.survey)
+      this.autopilot.tick(map!)
+    }
+  }
+
   private tendVoters(view: ClusterView): void {
     const { authority } = this.parts.membership.changes
     const map = authority.map!
@@ -749,6 +796,18 @@ export class MembersService {
       isVoter: (seat) => authority.voters.includes(view.map.seats[seat]!),
     }
   }
+}
+
+function asksForAutopilot({ removeDeadAfterMs, members }: ClusterMap): boolean {
+  return removeDeadAfterMs !== undefined || members.some(({ asksShare }) => asksShare)
+}
+
+function removalSettingOf({ removeDeadAfterMs }: ClusterMap): { removeDeadAfterMs?: number } {
+  return removeDeadAfterMs === undefined ? {} : { removeDeadAfterMs }
+}
+
+function loadAutopilot(): typeof import('./autopilot-service') {
+  return require('./autopilot-service')
 }
 
 /** Loads the planner lazily, because most nodes never plan a change. */

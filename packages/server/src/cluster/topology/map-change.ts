@@ -53,6 +53,7 @@ export function applyChange(map: ClusterMap, change: MapChange, isDraft = false)
   const files = change.files ?? map.files
   const backups = change.backups ?? map.backups
   const cqlSchema = change.cqlSchema ?? map.cqlSchema
+  const removeDeadAfterMs = change.removeDeadAfterMs ?? map.removeDeadAfterMs
   const keyspacesCreated = change.keyspacesCreated ?? map.keyspacesCreated
   const freedNames = freedNamesAfter(map, change.keyspaces)
   const featureLevel = Math.max(featureLevelOf(map), featureLevelOf(change))
@@ -79,6 +80,7 @@ export function applyChange(map: ClusterMap, change: MapChange, isDraft = false)
     ...(files ? { files } : {}),
     ...(backups ? { backups } : {}),
     ...(cqlSchema ? { cqlSchema } : {}),
+    ...(removeDeadAfterMs ? { removeDeadAfterMs } : {}),
     ...(featureLevel > 0 ? { featureLevel } : {}),
   }
 }
@@ -212,13 +214,15 @@ function removedOf(
   const gone = map.members.filter(({ id }) => !present.has(id))
   // Rows may name a removed node for a while, and their quorums need its datacenter.
   const hasSites = featureLevelOf(map) >= FeatureLevel.datacenters
-  const added = gone.map(({ id, address, datacenter, machine, lane }) => ({
+  const hasHolds = featureLevelOf(map) >= FeatureLevel.autopilot
+  const added = gone.map(({ id, address, datacenter, machine, lane, phase, isHeld }) => ({
     id,
     address,
     epoch,
     ...(hasSites ? { datacenter } : {}),
     ...(machine !== undefined && { machine }),
     ...(lane !== undefined && { lane }),
+    ...(hasHolds && (isHeld || phase === 'draining') && { isHeld: true }),
   }))
   return [...map.removed, ...added]
 }

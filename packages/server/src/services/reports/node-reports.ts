@@ -1,5 +1,6 @@
 import type { Ports } from '@cassiopeia/env'
 import type {
+  AutomaticChange,
   ClusterTraffic,
   ControlMethod,
   DatacenterStatus,
@@ -64,6 +65,7 @@ export interface ReportParts {
   readonly repair: RepairService
   readonly mover: Mover
   readonly move: () => MoveProgress | null
+  readonly automaticChanges: () => readonly AutomaticChange[]
   readonly clients: () => number
   readonly leases: () => LeaseCounts | undefined
   readonly bucket: () => {
@@ -86,6 +88,8 @@ export interface ReportParts {
 
 /** A member that has not answered within this time is shown without numbers. */
 const ANSWER_MS = 1_000
+/** Limits what the leader's heartbeats carry during an outage of many nodes. */
+const AUTOMATIC_CHANGES_MAX = 20
 /** Requests that change keys, or may change them. */
 const CHANGES: readonly Verb[] = [Verb.write, Verb.atomic, Verb.transaction]
 
@@ -133,12 +137,14 @@ export class NodeReports {
     const tls = this.parts.tls?.status(this.parts.plain())
     const files = this.parts.bucket().load()
     const keyspaces = this.parts.keyspaceBytes()
+    const automaticChanges = this.parts.automaticChanges().slice(0, AUTOMATIC_CHANGES_MAX)
     return {
       ...load,
       delays: this.slowNodes.delays,
       ...(tls && { tls }),
       ...(files && { files }),
       ...(keyspaces.length > 0 && { keyspaces }),
+      ...(automaticChanges.length > 0 && { automaticChanges }),
     }
   }
 

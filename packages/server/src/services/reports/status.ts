@@ -70,11 +70,22 @@ export function nodeStatus(sources: StatusSources): NodeStatus {
     hints: sources.hints.status(),
     repair: sources.repair.status(),
     move: sources.move,
+    ...(map?.removeDeadAfterMs && { removeDeadAfterMs: map.removeDeadAfterMs }),
+    ...automaticChangesOf(members),
     problems: sources.problems,
     ...(map?.files && { files: filesStatus(map.files, members) }),
     ...backupStatus(map?.backups, sources.wallMs),
     ...(tls === undefined ? {} : { tls }),
   }
+}
+
+/** Only the leader of the voters reports them. */
+function automaticChangesOf(
+  members: readonly MemberStatus[],
+): Pick<NodeStatus, 'automaticChanges'> {
+  const leader = members.find(({ state, load }) => state === 'alive' && load?.automaticChanges)
+  const automaticChanges = leader?.load?.automaticChanges
+  return Array.isArray(automaticChanges) ? { automaticChanges } : {}
 }
 
 function loadMachineStatuses(): typeof import('./machine-statuses') {

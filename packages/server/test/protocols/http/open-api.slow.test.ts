@@ -48,6 +48,7 @@ const QUESTIONS: readonly (readonly [string, string, number, string?, object?])[
   ['get', '/v1/tables/{table}/rows', 404],
   ['post', '/v1/cql', 200, '{"query": "SELECT key FROM system.local"}'],
   ['get', '/v1/status', 200],
+  ['patch', '/v1/members', 200, '{"removeDeadAfterMs":1800000}'],
   ['get', '/v1/members', 200],
   ['get', '/v1/where/{key}', 200],
   ['get', '/v1/placement', 200],

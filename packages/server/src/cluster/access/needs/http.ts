@@ -59,6 +59,7 @@ export const ROUTE_NEEDS: Readonly<Record<string, Need>> = {
   'GET /v1/status': 'metrics',
   'GET /v1/members': 'metrics',
   'GET /v1/repair': 'metrics',
+  'PATCH /v1/members': 'members',
   'POST /v1/repair': 'members',
   'DELETE /v1/repair': 'members',
   'GET /v1/traffic': 'metrics',

@@ -35,6 +35,7 @@ const FIELD_CHECKS: Readonly<Record<keyof MembersRequest, Check>> = {
     }),
   ),
   acceptLoss: (value) => typeof value === 'boolean',
+  removeDeadAfterMs: (value) => value === null || isNumber(value),
 }
 
 /** Checks the types of a requested change. @throws CassioError CASSIO_INVALID. */
@@ -107,6 +108,8 @@ export interface PlanFacts {
   readonly remoteBytesPerSecondMax?: number
   /** With less free space than this, a node refuses writes. */
   readonly diskReserveBytes?: number
+  /** Whether every disk must keep that reserve. An operator may choose to use it. */
+  readonly keepsReserve?: boolean
   /** The sizes of the keyspaces by their ids. Without them, all count as equally large. */
   readonly keyspaceBytes?: ReadonlyMap<number, number> | undefined
   /** The usual round trip from one datacenter to another; undefined if it was not measured. */

@@ -274,7 +274,7 @@ class MembersDraft {
   }
 
   private setPhase(members: readonly ClusterMember[], phase?: MemberPhase): void {
-    for (const { phase: _, ...rest } of members) {
+    for (const { phase: _, asksShare, isHeld, ...rest } of members) {
       this.members.set(rest.id, phase === undefined ? rest : { ...rest, phase })
     }
   }

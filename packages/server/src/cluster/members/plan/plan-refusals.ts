@@ -167,7 +167,7 @@ export function refuseFullDisks(
   map: ClusterMap,
   plan: MembersPlan,
   present: MembersPlan | undefined,
-  facts: Pick<PlanFacts, 'load' | 'diskReserveBytes'>,
+  facts: Pick<PlanFacts, 'load' | 'diskReserveBytes' | 'keepsReserve'>,
 ): void {
   for (const lanes of machinesOf(map.members).values()) {
     const ids = new Set(lanes.map(({ id }) => id))
@@ -177,7 +177,8 @@ export function refuseFullDisks(
     const freeBytes = freeBytesOf(lanes, facts)
     const hasLanes = lanes.length > 1
     // All machines may split at once. If that used up their reserves, no replica would take writes.
-    const needed = incoming + (hasLanes && incoming > 0 ? (facts.diskReserveBytes ?? 0) : 0)
+    const keepsReserve = hasLanes || facts.keepsReserve
+    const needed = incoming + (keepsReserve && incoming > 0 ? (facts.diskReserveBytes ?? 0) : 0)
     if (freeBytes === undefined || needed <= freeBytes) continue
     if (present !== undefined && incoming <= incomingOf(present)) continue
     const address = machineAddress(lanes[0]!)

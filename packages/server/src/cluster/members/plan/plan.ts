@@ -1,11 +1,13 @@
-import type {
-  ClusterMap,
-  ClusterMember,
-  Keyspace,
-  MapChange,
-  MembersPlan,
-  MembersRequest,
-  TargetPlacement,
+import {
+  type ClusterMap,
+  type ClusterMember,
+  FeatureLevel,
+  featureLevelOf,
+  type Keyspace,
+  type MapChange,
+  type MembersPlan,
+  type MembersRequest,
+  type TargetPlacement,
 } from '@cassiopeia/protocol'
 import { hasSameTables, isSameBlockGoal } from '../../topology/goal-rows'
 import { endHoldsAfterLoss } from '../backups/tombstone-holds'
@@ -113,7 +115,7 @@ export function cancelChange(map: ClusterMap, isRepeat = false): MapChange | und
   if (before === undefined) throw refuse('there is no change to cancel')
   const members = asWholeMachines(
     map,
-    map.members.map((member) => asBefore(map, member)),
+    map.members.map((member) => heldIfUndone(map, member, asBefore(map, member))),
   )
   const goal = { members, ...replicasBefore(map, before) }
   const gone = sitesOf(goal).find((site) => site && !members.some((m) => m.datacenter === site))
@@ -152,6 +154,13 @@ function replicasBefore(map: ClusterMap, before: TargetPlacement): Replicas {
     return withRecords({ ...each, ...replicas }, former.lostReplicas)
   })
   return { ...first!.replicas, ...(keyspaces && { keyspaces }) }
+}
+
+/** Keeps the option `add` from giving a node the share that a cancel takes away. */
+function heldIfUndone(map: ClusterMap, now: ClusterMember, then: ClusterMember): ClusterMember {
+  const isUndone = now.phase !== 'joined' && then.phase === 'joined'
+  const mayHold = featureLevelOf(map) >= FeatureLevel.autopilot
+  return isUndone && mayHold ? { ...then, isHeld: true } : then
 }
 
 function asBefore(map: ClusterMap, member: ClusterMember): ClusterMember {

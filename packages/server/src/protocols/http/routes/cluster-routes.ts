@@ -7,6 +7,7 @@ import {
 } from '@cassiopeia/placement'
 import {
   type Explanation,
+  invalid,
   machineAddress,
   machinesOf,
   type NodeStatus,
@@ -17,11 +18,13 @@ import {
 } from '@cassiopeia/protocol'
 import { usedBlocks } from '../../../cluster/topology/keyspace-blocks'
 import type { Exchange } from '../exchange/exchange'
+import { parseObject } from '../exchange/json-body'
 import { HttpProblem } from '../exchange/problem'
 import { type Route, route } from '../exchange/route'
 import { type HttpServices, KEYSPACE, keyIn, TIMEOUT } from '../exchange/services'
 
 const JSON_TYPE = 'application/json'
+const BODY_BYTES_MAX = 1_024
 
 /** Routes about the state of the cluster, and about the placement of keys. */
 export function clusterRoutes(services: HttpServices): readonly Route[] {
@@ -66,8 +69,8 @@ export function clusterRoutes(services: HttpServices): readonly Route[] {
       },
       answers: { 200: { doc: 'The members.', content: { [JSON_TYPE]: MEMBERS } } },
       async run(exchange, { select }) {
-        const { clusterId, epoch, replicationFactor, scheme, members, machines, move } =
-          withSelected(await status(exchange), parseSelector(select))
+        const found = withSelected(await status(exchange), parseSelector(select))
+        const { clusterId, epoch, replicationFactor, scheme, members, machines, move } = found
         const replicas = { replicationFactor, ...(scheme && { scheme }) }
         exchange.sendJson(200, {
           clusterId,
@@ -76,7 +79,30 @@ export function clusterRoutes(services: HttpServices): readonly Route[] {
           members,
           machines,
           move: move ?? null,
+          removeDeadAfterMs: found.removeDeadAfterMs,
+          automaticChanges: found.automaticChanges,
         })
+      },
+    }),
+    route({
+      method: 'PATCH',
+      path: '/v1/members',
+      summary: 'Sets the time after which dead nodes are removed; null for never',
+      parameters: { timeout: TIMEOUT },
+      needsBody: true,
+      body: { [JSON_TYPE]: REMOVAL },
+      answers: {
+        200: { doc: 'The voters have the setting.', content: { [JSON_TYPE]: { type: 'object' } } },
+        409: { doc: 'The feature level is too low.' },
+      },
+      async run(exchange, { timeout }) {
+        const { body } = await services.receive(exchange, BODY_BYTES_MAX, undefined)
+        const wish = parseObject(body, '{"removeDeadAfterMs": 1800000}')
+        if (Object.keys(wish).join() !== 'removeDeadAfterMs') {
+          throw invalid('the body must have only removeDeadAfterMs')
+        }
+        const [params, deadlineMs] = [{ action: 'change', wish }, services.deadlineMs(timeout)]
+        exchange.sendJson(200, await node.call('members', params, deadlineMs, exchange.login))
       },
     }),
     route({
@@ -249,7 +275,14 @@ const MEMBERS = {
     members: { type: 'array', items: MEMBER },
     machines: { type: 'array', items: MEMBER },
     move: { type: ['object', 'null'] },
+    removeDeadAfterMs: COUNT,
+    automaticChanges: { type: 'array', items: { type: 'object', required: ['action', 'nodes'] } },
   },
+} as const
+const REMOVAL = {
+  type: 'object',
+  required: ['removeDeadAfterMs'],
+  properties: { removeDeadAfterMs: { type: ['integer', 'null'] } },
 } as const
 const PROBLEM = {
   type: 'object',
