@@ -7,6 +7,7 @@ listen: 127.0.0.1:9000
 # How this node comes to its cluster at its first start. `cassio members` changes later who is in it.
 #   members: all nodes that found the cluster, this one included, the same list on each
 #   join:    instead of members, some nodes of a cluster that runs already, which this one joins; or srv:NAME
+#   add:     true, with join: the node takes its share of the data by itself
 members:
   - 127.0.0.1:9000
 

@@ -17,6 +17,7 @@ file=''
 listen=''
 members=''
 join=''
+add=false
 cores=''
 secret_file=''
 dry_run=false
@@ -29,8 +30,8 @@ switches=false
 
 usage() {
   cat <<'TEXT'
-Usage: scripts/ubuntu_init.sh [--members HOST:PORT,... | --join HOST:PORT,...] [--listen HOST:PORT]
-                              [--cores N] [--secret-file PATH] [--file PATH] [--dry-run]
+Usage: scripts/ubuntu_init.sh [--members HOST:PORT,... | --join HOST:PORT,... [--add]]
+                              [--listen HOST:PORT] [--cores N] [--secret-file PATH] [--file PATH] [--dry-run]
        scripts/ubuntu_init.sh --develop [--dry-run]
 
 Sets up Ubuntu 22.04 or Debian 12, or a later one, to run a node of Cassiopeia:
@@ -42,6 +43,8 @@ Sets up Ubuntu 22.04 or Debian 12, or a later one, to run a node of Cassiopeia:
   --members LIST      all nodes that found the cluster, the same list on each machine (default: this one alone)
   --join LIST         instead of --members: some nodes of a cluster that runs already, which this one joins;
                       srv:NAME finds them by DNS, and needs --listen
+  --add               with --join: the node takes its share of the data by itself, or the place of the
+                      member that had its address
   --listen HOST:PORT  this node's address (default: the one of --members that is this machine's; with --join
                       the one that reaches those nodes, and port 9000; with neither 127.0.0.1:9000)
   --cores N           cores that serve requests: 1, 2, 4, 8, 16 or auto (default: as before, at first 1);
@@ -184,6 +187,7 @@ check_settings() {
   if [[ $cores =~ ^(2|4|8|16)$ ]] && (($(getconf _PHYS_PAGES) * $(getconf PAGESIZE) < cores * CORE_MIB * 2 ** 20)); then
     fail "each core needs $CORE_MIB MiB of memory: give fewer --cores, or auto"
   fi
+  [[ $add == false || -n $join ]] || fail '--add needs --join: the nodes that found a cluster have their share'
   if [[ -n $listen ]]; then check_address --listen "$listen"; fi
   if [[ -n $join ]]; then
     check_join
@@ -224,7 +228,7 @@ with_setting() {
 }
 
 write_settings() {
-  local way=(members "$members" join found)
+  local way=(members "$members" join add found)
   if [[ -n $join ]]; then way=(join "$join" members found); fi
   if [[ -n $listen ]]; then
     if [[ ! -f $SETTINGS ]]; then
@@ -240,7 +244,22 @@ $SETTINGS and $DATA stay as they are"
     fi
   fi
   if [[ -n $secret_file ]]; then put "$secret_file" "$SECRET" 640 cassiopeia; fi
+  if [[ $add == true ]]; then write_setting add true; fi
   if [[ -n $cores ]]; then write_cores; fi
+}
+
+# Sets what a node may change even if it has data.
+#   write_setting NAME VALUE
+write_setting() {
+  if [[ $(setting "$1") == "$2" ]]; then return; fi
+  if [[ ! -f $SETTINGS ]]; then
+    say "would set $1 to $2 in $SETTINGS"
+    return
+  fi
+  # A node that refuses its settings would stay down after the restart.
+  run "${as_root[@]}" cassio node --config "$SETTINGS" "--$1" "$2" --check-config
+  with_setting "$1" "$2" < "$SETTINGS" > "$work/settings"
+  put "$work/settings" "$SETTINGS" 644 root
 }
 
 write_cores() {
@@ -252,15 +271,8 @@ write_cores() {
   fi
   before="$(setting cores)"
   if [[ $cores == "${before:-1}" ]]; then return; fi
-  if [[ ! -f $SETTINGS ]]; then
-    say "would set cores to $cores in $SETTINGS"
-    return
-  fi
-  # A node that refuses its settings would stay down after the restart.
-  run "${as_root[@]}" cassio node --config "$SETTINGS" --cores "$cores" --check-config
-  with_setting cores "$cores" < "$SETTINGS" > "$work/settings"
-  put "$work/settings" "$SETTINGS" 644 root
-  if has_data; then switches=true; fi
+  write_setting cores "$cores"
+  if [[ -f $SETTINGS ]] && has_data; then switches=true; fi
 }
 
 # Prints a setting that has one value; nothing if it is not set.
@@ -352,6 +364,12 @@ TEXT
 Once the node has restarted, its data is fitted to the cores by:
   ${sudo}cassio members --add ${address:-HOST:PORT}
 TEXT
+  elif [[ $add == true || (-n $join && $(setting add) == true) ]]; then
+    cat <<TEXT
+
+The node takes its share of the data by itself. This shows the progress:
+  ${sudo}cassio members
+TEXT
   elif [[ -n $join ]]; then
     cat <<TEXT
 
@@ -377,6 +395,7 @@ while (($# > 0)); do
     --listen) need_value "$@"; listen="$2"; shift ;;
     --members) need_value "$@"; members="$2"; shift ;;
     --join) need_value "$@"; join="$2"; shift ;;
+    --add) add=true ;;
     --cores) need_value "$@"; cores="$2"; shift ;;
     --secret-file) need_value "$@"; secret_file="$2"; shift ;;
     --dry-run) dry_run=true ;;

@@ -131,6 +131,7 @@ testUnless(noRoot, deepTest)('deb: a bare machine joins a cluster that runs', as
   const toJoin = [...setUp, '--join', cluster.addresses[0]!]
   const refusals = [
     [[...toJoin, '--members', listen], 'give one of them'],
+    [[...setUp, '--add'], '--add needs --join'],
     [[...setUp, '--cores', '3'], '--cores takes'],
     [[...setUp, '--join', 'srv:db.invalid'], "needs the cluster's secret"],
     [toJoin, "needs the cluster's secret"],
@@ -153,6 +154,27 @@ testUnless(noRoot, deepTest)('deb: a bare machine joins a cluster that runs', as
   expect(members.map(({ address }) => address).sort()).toEqual(
     [...cluster.addresses, listen].sort(),
   )
+  await node.stop()
+})
+
+testUnless(noRoot, deepTest)('deb: a bare machine with --add: it takes its share', async () => {
+  const { root, listen, setUp } = await bareMachine()
+  const secret = { text: 'that of the first machine', file: root.path('copy') }
+  writeFileSync(secret.file, secret.text)
+  const cluster = await Cluster.start(cleanup, { nodes: 1, rf: 1 }, secret)
+  const toJoin = [...setUp, '--join', cluster.addresses[0]!, '--secret-file', '/copy']
+  const { stdout } = await root.run(...toJoin, '--add')
+  const [, start, show] = /leave it running:\n +(.*)\n\n.* progress:\n +(.*)\n/.exec(stdout)!
+  const node = new InstalledNode(root, start!)
+  await node.start()
+  const client = await cluster.client()
+  await until('it has its share', async () => {
+    return (await client.selectMembers('role=normal')).length === 2
+  })
+  expect((await root.run('sh', '-c', show!)).stdout).toContain(listen)
+  for (const again of [[...toJoin, '--add'], toJoin]) {
+    expect((await root.run(...again)).stdout).not.toMatch(/^running:|members --add/m)
+  }
   await node.stop()
 })
 
