@@ -10,7 +10,7 @@ groups:
           summary: '{{ $labels.instance }} does not answer'
           description: >-
             Requests go on as long as a majority of each key's replicas is live. Start it again. If its data is lost,
-            start an empty node and type cassio members --replace {{ $labels.instance }}=NEW.
+            start it empty with --join and --add, or another node and type cassio members --replace {{ $labels.instance }}=NEW.
 
       - alert: CassiopeiaLaneDown
         expr: cassiopeia_lane_up == 0

@@ -23,8 +23,19 @@ Operator.test('a node is down: it is started', {}, async (operator) => {
 Operator.test('a node is lost: it is replaced', {}, async (operator) => {
   operator.empty(2)
   await operator.status('node-down')
-  const [command] = operator.heed('If its data is lost, start an empty node and type: …')
+  const [command] = operator.heed(
+    'If its data is lost, start it empty with --join and --add, or start a new node and type: …',
+  )
   await operator.type(command!.replace('NEW', await operator.startNew()))
+})
+
+Operator.test('a node is lost: it replaces itself', {}, async (operator) => {
+  operator.empty(2)
+  await operator.status('node-down')
+  operator.heed(
+    'If its data is lost, start it empty with --join and --add, or start a new node and type: …',
+  )
+  await operator.startWith(2, `${operator.joinFlag} --add`)
 })
 
 Operator.test('most nodes are down: they are started', {}, async (operator) => {

@@ -69,12 +69,15 @@ export function planByMachine(plan: MembersPlan, known: readonly ClusterMember[]
   return { ...plan, members }
 }
 
-/** Suggests commands for machines whose data is not on the lanes that `--cores` asks for. */
-export function adviseOnLanes(status: Listed): string[] {
+/**
+ * Suggests commands for machines whose data is not on the lanes that `--cores` asks for.
+ * @param automatic The addresses of machines that the cluster changes by itself.
+ */
+export function adviseOnLanes(status: Listed, automatic: readonly string[] = []): string[] {
   const advice: string[] = []
   const switching: string[] = []
   for (const { address, role, memberIds, cores, lanesWithShare } of machinesIn(status)) {
-    if (memberIds === undefined || role !== 'normal') continue
+    if (memberIds === undefined || role !== 'normal' || automatic.includes(address)) continue
     const lanes = status.members.filter(({ id }) => memberIds.includes(id))
     const alive = lanes.filter(({ state }) => state === 'alive')
     for (const { id, lane } of alive.filter((each) => each.role === 'joined')) {

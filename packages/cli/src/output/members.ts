@@ -90,13 +90,15 @@ export function adviseOnMembers(status: NodeStatus): string[] {
   const { replicationFactor, scheme } = status
   const members = machinesIn(status)
   const holders = members.filter(({ role }) => role !== 'joined')
-  const automatic = (status.automaticChanges ?? []).filter(({ action }) => action !== 'remove')
+  const automatic = (status.automaticChanges ?? []).flatMap(({ action, nodes }) =>
+    action === 'remove' ? [] : nodes,
+  )
   const joined = members
-    .filter(({ address }) => !automatic.some(({ nodes }) => nodes.includes(address)))
+    .filter(({ address }) => !automatic.includes(address))
     .filter((each) => each.role === 'joined' && each.state === 'alive')
     // A node that lost its disk twice is listed twice. Keep one entry per address.
     .filter(({ address }, i, all) => all.findIndex((each) => each.address === address) === i)
-  const advice = adviseOnLanes(status)
+  const advice = adviseOnLanes(status, automatic)
   const newcomers: string[] = []
   const newDatacenters = new Map<string, number>()
   // Decide whether a joining node brings a new datacenter. A cluster's `scheme` sets its replicas

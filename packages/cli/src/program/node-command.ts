@@ -34,7 +34,7 @@ Examples:
   cassio node --cassandra --data ./node    (in place of a local Cassandra)
   cassio node --listen 127.0.0.1:9000 --members 127.0.0.1:9000,127.0.0.1:9001,127.0.0.1:9002 \\
     --data /var/lib/cassiopeia/9000
-  cassio node --join 10.0.0.1:9000,10.0.0.2:9000 --data /var/lib/cassiopeia    (then: cassio members --add)
+  cassio node --join 10.0.0.1:9000,10.0.0.2:9000 --add --data /var/lib/cassiopeia
   CASSIO_LISTEN=0.0.0.0:9000 CASSIO_ADVERTISE=10.0.0.1:9000 CASSIO_MEMBERS=10.0.0.1:9000,... \\
     CASSIO_DATA=/data cassio node --secret-file /run/secrets/cassio
 

@@ -104,6 +104,25 @@ describe('verbs: members', () => {
     expect(outcome.message).toContain('only lists')
   })
 
+  test('automatic changes: shown with their times or obstacles, instead of advice', async () => {
+    const client = new FakeClient()
+    client.seen = nodeStatus({
+      members: [member(0), member(1, { role: 'joined' })],
+      removeDeadAfterMs: 1_800_000,
+      automaticChanges: [
+        { action: 'add', nodes: [member(1).address], inMs: 4_200 },
+        { action: 'remove', nodes: ['a:1'], inMs: null, obstacle: 'rack r is away' },
+      ],
+    })
+    const { text, notes } = await run('members', { client })
+    expect(text.trim().split('\n').slice(-3)).toEqual([
+      'dead nodes are removed after 30m',
+      'will add 127.0.0.1:9001 in 5s',
+      'cannot remove a:1 automatically: rack r is away',
+    ])
+    expect(notes).toEqual([])
+  })
+
   test('without options: lists the members, their data and any running move', async () => {
     const client = new FakeClient()
     const joined = { role: 'joined', partitions: 0, load: load({ freeBytes: GIB }) } as const

@@ -86,10 +86,15 @@ export class AuditLog {
     if (this.clock.monotonicMs() >= this.windowStartMs + WINDOW_MS) this.endWindow()
   }
 
+  /** Resolves when the lines so far are written or lost. */
+  async settle(): Promise<void> {
+    await this.options.file?.settle()
+  }
+
   /** Writes the repetitions that have been counted, and waits for the file. */
   async close(): Promise<void> {
     this.endWindow()
-    await this.options.file?.settle()
+    await this.settle()
   }
 
   private rememberRefusal(name: string, entry: AuditEntry): void {

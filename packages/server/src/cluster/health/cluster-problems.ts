@@ -127,8 +127,8 @@ function nodeDown(
       : 'it does not answer',
     advice: isDatacenterOutage
       ? adviceOn(silence)
-      : `Start it again. If its data is lost, start an empty node and type: ` +
-        `cassio members --replace ${address}=NEW`,
+      : 'Start it again. If its data is lost, start it empty with --join and --add, ' +
+        `or start a new node and type: cassio members --replace ${address}=NEW`,
   }
 }
 

@@ -1,4 +1,4 @@
-import { type Logger, type Tuning, tuningOf } from '@cassiopeia/env'
+import { type Logger, type Tuning, tuningOf, within } from '@cassiopeia/env'
 import {
   type AutomaticChange,
   type CassioError,
@@ -17,10 +17,12 @@ import { planChange } from './plan/plan'
 
 /** The pause before a refused change is planned again. Planning takes the leader's thread. */
 const RETRY_MS = 10_000
+/** The longest wait for the audit log. Its disk must not hold up the restoring of replicas. */
+const AUDIT_WAIT_MS = 2_000
 
 export interface AutopilotParts extends FactSources {
   readonly logger: Logger
-  readonly audit: Pick<AuditLog, 'note'>
+  readonly audit: Pick<AuditLog, 'note' | 'settle'>
   readonly tuning?: Tuning | undefined
 }
 
@@ -36,7 +38,8 @@ interface Trial {
  * - `autopilot/machines.ts` has the rules that the Kubernetes scaler uses too.
  *
  * A change is planned once in advance, so that `status` shows a refusal early. When it is due, it
- * is decided and planned again for the very map that it changes.
+ * is written to the audit log first, because the leader may die as soon as the voters have it. Then
+ * it is proposed. If the map has changed meanwhile, it is decided and planned again.
  */
 export class Autopilot {
   private readonly core: AutopilotCore
@@ -95,30 +98,35 @@ export class Autopilot {
 
   /** Plans a change, and makes it if it is due. Never rejects. */
   private async attempt(decision: Decision): Promise<void> {
-    const { time, logger } = this.parts
+    const { time, logger, membership, audit, timers } = this.parts
     const name = nameOf(decision)
     const subject = { action: decision.action, nodes: decision.nodes.join() }
     let refusal: string | undefined
-    let isProposed = false
+    let isAudited = false
     this.isBusy = true
     try {
       const { facts } = await gatherFacts(this.parts, this.survey, {})
-      const { epoch } = await this.proposer.change((map): MapChange | undefined => {
-        isProposed = false
+      let change: MapChange | undefined
+      const changeIfDue = (map: ClusterMap): MapChange | undefined => {
         const current = this.decide(map).find((each) => nameOf(each) === name)
-        if (current === undefined) return undefined
-        const { change } = planChange(map, current.request!, { ...facts, keepsReserve: true })
-        isProposed = current.inMs === 0
-        return isProposed ? change : undefined
-      })
-      if (isProposed) {
-        logger.warn('the members change automatically', { epoch, ...subject })
-        this.audit(decision, '', 'ok')
+        const found = current && planChange(map, current.request!, { ...facts, keepsReserve: true })
+        change = current?.inMs === 0 ? found!.change : undefined
+        return change
       }
+      const planned = membership.changes.authority.map!
+      if (changeIfDue(planned) === undefined) return
+      isAudited = true
+      this.audit(decision, '', 'ok')
+      await within(timers, AUDIT_WAIT_MS, audit.settle())
+      const { epoch } = await this.proposer.change((map) =>
+        map === planned ? change : changeIfDue(map),
+      )
+      if (change === undefined) this.audit(decision, ' (no longer due)', 'CASSIO_REFUSED')
+      else logger.warn('the members change automatically', { epoch, ...subject })
     } catch (error) {
       const { code = 'CASSIO_INTERNAL', message } = error as CassioError
-      // The next leader may still commit the proposal.
-      if (isProposed) this.audit(decision, ' (perhaps done)', code)
+      // The next leader may still commit a proposal.
+      if (isAudited) this.audit(decision, mayPass(code) ? ' (perhaps done)' : '', code)
       if (!mayPass(code)) refusal = message
       if (refusal !== undefined && this.trials.get(name)?.refusal === undefined) {
         logger.warn('an automatic change of members is refused', { ...subject, reason: message })

@@ -126,7 +126,7 @@ export interface MembersServiceParts {
   readonly random: Random
   readonly time: LoopTime
   readonly logger: Logger
-  readonly audit: Pick<AuditLog, 'note'>
+  readonly audit: Pick<AuditLog, 'note' | 'settle'>
   readonly stamper: Pick<Stamper, 'passedMs' | 'reading'>
   readonly tuning?: Tuning | undefined
 }

@@ -2,6 +2,7 @@ import type { NodeStatus } from '@cassiopeia/protocol'
 import { deepTest } from '../../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../../src'
 import { isMoving } from '../../../../src/cluster/members/move-watch'
+import type { Membership } from '../../../../src/cluster/topology/membership'
 import { connectClient, failure, withCluster } from '../../../node/support'
 
 const MINUTE_MS = 60_000
@@ -68,6 +69,26 @@ test('autopilot: nodes start together, and one returns empty: one change each', 
         expect.stringMatching(/^members automatic add [34].invalid:9000,[34].invalid:9000$/),
         'members automatic replace 4.invalid:9000',
       ])
+    },
+    { auditLog: '/audit', replicationFactor: 1 },
+  ))
+
+test('autopilot: a change is proposed: the audit log has it already', () =>
+  withNodes(
+    1,
+    async (cluster) => {
+      await cluster.run(cluster.startNewcomer(ADD))
+      cluster.machine(0).disk.faults.slowFactor = 50
+      const { authority } = (cluster.node(0) as unknown as { membership: Membership }).membership
+        .changes
+      const { propose } = authority
+      let lines: string[] | undefined
+      authority.propose = (change) => {
+        if (change.placement !== undefined) lines ??= auditOf(cluster)
+        return propose.call(authority, change)
+      }
+      await until(cluster, () => lines)
+      expect(lines).toEqual(['members automatic add 2.invalid:9000'])
     },
     { auditLog: '/audit', replicationFactor: 1 },
   ))

@@ -109,6 +109,17 @@ describe('plan: refused, with what to do instead', () => {
     expect(relieved.in).toBeLessThan(2.5 * GIB)
   })
 
+  it('a disk would lose its reserve: only an automatic change is refused', () => {
+    const facts = {
+      ...factsOf(grown, { cellBytes: 4 * GIB, freeBytes: 3.5 * GIB }),
+      diskReserveBytes: GIB,
+    }
+    expect(() => planChange(grown, { add: ['d:1'] }, facts)).not.toThrow()
+    expect(() => planChange(grown, { add: ['d:1'] }, { ...facts, keepsReserve: true })).toThrow(
+      'd:1 would need 4.0 GiB',
+    )
+  })
+
   it('cancel: refused when nothing is in progress, and the second time', () => {
     expect(() => cancelChange(grown)).toThrow(refusedWith('there is no change to cancel'))
     const moving = planned(grown, { add: ['d:1'] })
