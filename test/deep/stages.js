@@ -211,6 +211,7 @@ const STAGES = [
   ...KINDS.map((kind) => simulationStage(kind, `--${kind}`)),
   simulationStage('programs', '--programs'),
   simulationStage('machines', '--lanes'),
+  simulationStage('autopilot', '--autopilot'),
   simulationStage('datacenters', '--datacenters'),
   ...KINDS.map((kind) => simulationStage(`datacenters-${kind}`, '--datacenters', `--${kind}`)),
   ...Object.entries(FUZZED).map(fuzzStage),

@@ -96,6 +96,19 @@ export const LANE_KINDS = Object.freeze([
 ] as const)
 export type LaneKind = (typeof LANE_KINDS)[number]
 
+/** Faults that could mislead the automatic removal of dead nodes: see `autopilot/`. */
+export const AUTOPILOT_KINDS = Object.freeze([
+  'longDeath',
+  'flap',
+  'rackDown',
+  'blindLeader',
+  'pausedLeader',
+] as const)
+export type AutopilotKind = (typeof AUTOPILOT_KINDS)[number]
+
+/** What an operator of any kind carries out. */
+export type MemberChange = MemberKind | SiteChange | LaneKind | AutopilotKind
+
 /** Faults of runs with CQL tables: see `tables/draw-tables.ts`. */
 export type TableFaultKind = 'ambush' | 'clientClocks' | 'stampLead' | 'indexDamage'
 
@@ -105,6 +118,7 @@ export type FaultKind =
   | SiteFaultKind
   | SiteChange
   | LaneKind
+  | AutopilotKind
   | TableFaultKind
   /** All machines sleep, in runs of their own: see `sleep.test.ts`. */
   | 'sleep'
@@ -163,7 +177,7 @@ export type FaultAction =
   /** `draws` (0 to 1) choose among the members of that moment, and between ways of doing it. */
   | {
       readonly type: 'members'
-      readonly change: MemberKind | SiteChange | LaneKind
+      readonly change: MemberChange
       readonly draws: readonly number[]
     }
 

@@ -1,6 +1,7 @@
 import { parseArgs } from 'node:util'
 import {
   ATOMIC_SEEDS,
+  AUTOPILOT_SEEDS,
   DATACENTER_SEEDS,
   EVERYTHING_SEEDS,
   INDEX_SEEDS,
@@ -73,6 +74,7 @@ Which runs
                    from ${PROGRAM_SEEDS} on. They have one datacenter
   --lanes          runs with machines that have several members, under the workloads of the
                    other kinds in turn, from ${LANE_SEEDS} on. They have one datacenter
+  --autopilot      runs in which nodes come and go by themselves, from ${AUTOPILOT_SEEDS} on
   --nodes N        of these seeds, only those whose clusters begin with N nodes, 1 to 7
   --seed N         this seed alone; the same seed and the same code give the same run
   --repro FILE     this plan alone, such as those in test/sim/regressions
@@ -119,7 +121,7 @@ export function parseOptions(argv: readonly string[]): SimulateOptions {
   if (values.workload !== undefined && !Object.hasOwn(WORKLOADS, values.workload)) {
     throw new UsageError(`--workload is one of ${Object.keys(WORKLOADS).join(', ')}`)
   }
-  for (const kind of ['programs', 'lanes'] as const) {
+  for (const kind of ['programs', 'lanes', 'autopilot'] as const) {
     if (values[kind] && hasDatacenters(values))
       throw new UsageError(`--${kind} has no runs with datacenters`)
   }
@@ -160,6 +162,7 @@ function parse(argv: readonly string[]) {
         everything: { type: 'boolean' },
         programs: { type: 'boolean' },
         lanes: { type: 'boolean' },
+        autopilot: { type: 'boolean' },
         tables: { type: 'boolean' },
         indexes: { type: 'boolean' },
         'row-watches': { type: 'boolean' },
@@ -186,6 +189,7 @@ function parse(argv: readonly string[]) {
 /** Where seeds of a kind begin. */
 function firstSeedOf(values: ReturnType<typeof parse>): number {
   const { everything, protocols, workload, transactions, atomic, members } = values
+  if (values.autopilot === true) return AUTOPILOT_SEEDS
   if (values.lanes === true) return LANE_SEEDS
   if (values.programs === true) return PROGRAM_SEEDS
   if (values['row-watches'] === true) return ROW_WATCH_SEEDS

@@ -1,6 +1,7 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import type { ConsistencyLevel } from '@cassiopeia/protocol'
 import { type AtomicVerb, withAtomicCalls } from './atomic/draw-atomic'
+import { type PlannedAutopilot, withAutopilot } from './autopilot/draw-autopilot'
 import { type Condition, withLevels } from './datacenters/draw-calls'
 import { makeDatacenterPlan } from './datacenters/draw-datacenters'
 import type { PlannedSites } from './datacenters/layout'
@@ -98,6 +99,8 @@ export interface Plan {
   readonly sites?: PlannedSites
   /** Absent: each machine has one member. */
   readonly lanes?: PlannedLanes
+  /** Absent: only the operator changes the members. */
+  readonly autopilot?: PlannedAutopilot
   /**
    * Where members change: the founder that holds the feature level at 0, until it is restarted or
    * has left. Absent: the cluster is founded at the latest level.
@@ -182,6 +185,9 @@ export const DATACENTER_SEEDS: number = 100_000_000_000
 /** Seeds from here on are of runs with lanes. Their workloads take turns. */
 export const LANE_SEEDS: number = 200_000_000_000
 
+/** Seeds from here on are of runs in which nodes come and go by themselves. */
+export const AUTOPILOT_SEEDS: number = 300_000_000_000
+
 /** The share of runs in which thresholds and shortcuts are drawn. */
 const TUNED_SHARE = 0.7
 
@@ -195,6 +201,7 @@ export function hasWorkload({ workloads }: Plan, name: string): boolean {
 }
 
 function makePlanOfKind(seed: number): Plan {
+  if (seed >= AUTOPILOT_SEEDS) return makePlanWithAutopilot(seed)
   if (seed >= LANE_SEEDS) return makePlanWithLanes(seed)
   if (seed >= DATACENTER_SEEDS) return makePlanWithDatacenters(seed)
   if (seed >= ROW_WATCH_SEEDS) return withTableWatches(makeBasePlan(seed, seed % 3 === 2))
@@ -210,6 +217,12 @@ function makePlanOfKind(seed: number): Plan {
     return seed >= TRANSACTION_SEEDS ? withTransactions(plan) : withAtomicCalls(plan)
   }
   return makeBasePlan(seed, seed >= MEMBER_SEEDS)
+}
+
+function makePlanWithAutopilot(seed: number): Plan {
+  // Of fewer than four nodes, none is ever removed.
+  const plan = withAutopilot(withSlowProcessors(makeUsualPlan(seed, 4)))
+  return [withAtomicCalls, withTransactions][seed % 4]?.(plan) ?? plan
 }
 
 function makePlanWithLanes(seed: number): Plan {
@@ -275,11 +288,11 @@ function areMostClocksSteady(faults: Plan['faults'], nodes: number): boolean {
   return new Set(jumping).size < nodes / 2
 }
 
-function makeUsualPlan(seed: number): Plan {
+function makeUsualPlan(seed: number, nodesMin = 1): Plan {
   const random = new KeyedRandom(seed, 'plan:shape')
   const kinds = withUnsetClocks(seed, drawKinds(random))
   const mood = kinds.length === 0 ? 'calm' : kinds.length === 1 ? 'single' : 'mixed'
-  const nodes = drawNodes(random, mood === 'single' ? kinds[0] : undefined)
+  const nodes = Math.max(nodesMin, drawNodes(random, mood === 'single' ? kinds[0] : undefined))
   // A few of them more often than many, and keys likewise.
   const clients = 1 + Math.floor(CLIENTS_MAX * random.unit() ** 1.5)
   const keyCount = Math.ceil(KEYS_MAX ** (random.unit() ** 0.8))

@@ -7,6 +7,7 @@
 
 import { ACCESS_BUGS } from './planted/access'
 import { ATOMIC_BUGS } from './planted/atomic'
+import { AUTOPILOT_BUGS } from './planted/autopilot'
 import { BACKUP_BUGS } from './planted/backups'
 import { CLOCK_BUGS } from './planted/clocks'
 import { COLLECTION_BUGS } from './planted/collections'
@@ -80,4 +81,5 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...INDEX_BUGS,
   ...ROW_WATCH_BUGS,
   ...LANE_BUGS,
+  ...AUTOPILOT_BUGS,
 ]

@@ -1,4 +1,11 @@
-import { FAULT_KINDS, LANE_KINDS, MEMBER_KINDS, SITE_CHANGES, SITE_FAULT_KINDS } from './faults'
+import {
+  AUTOPILOT_KINDS,
+  FAULT_KINDS,
+  LANE_KINDS,
+  MEMBER_KINDS,
+  SITE_CHANGES,
+  SITE_FAULT_KINDS,
+} from './faults'
 import { PROBES } from './probes'
 import type { RunResult } from './run'
 
@@ -132,6 +139,7 @@ export class Summary {
       SITE_FAULT_KINDS,
       SITE_CHANGES,
       LANE_KINDS,
+      AUTOPILOT_KINDS,
     ]
     const hasRun = (kinds: readonly string[]) =>
       kinds === MEMBER_KINDS || kinds.some((kind) => this.fired(kind) > 0)

@@ -1,6 +1,7 @@
 import { KeyedRandom, type Ports } from '@cassiopeia/env'
 import type { SimulatedCluster } from '@cassiopeia/server'
 import type { LaneCluster } from '../../packages/server/test/lanes/lane-cluster'
+import { AbsentOperator } from './autopilot/absent-operator'
 import { SiteOperator } from './datacenters/site-operator'
 import { type FaultAction, nodeName, type PlannedFault } from './faults'
 import type { FaultRecord, History } from './history'
@@ -41,6 +42,7 @@ export class World {
     const parts = { plan, cluster, lives, links, history }
     if (plan.sites !== undefined) this.operator = new SiteOperator(parts)
     else if (lanes !== undefined) this.operator = new LaneOperator(parts, lanes)
+    else if (plan.autopilot !== undefined) this.operator = new AbsentOperator(parts)
     else if (plan.mood === 'members') this.operator = new Operator(parts)
   }
 
@@ -54,7 +56,7 @@ export class World {
     for (const { disk } of cluster.simulation.processes) disk.followsWindows = followsWindows
     const world = new World(plan, history, cluster, lanes)
     if (plan.lanes?.isSettled) await cluster.run(lanes!.settled(), PREPARE_LIMIT_MS)
-    if (world.operator instanceof SiteOperator) {
+    if (world.operator instanceof SiteOperator || world.operator instanceof AbsentOperator) {
       await cluster.run(world.operator.prepare(), PREPARE_LIMIT_MS)
     }
     await world.setConstantSkews()

@@ -2,7 +2,7 @@ import type { CassioError } from '@cassiopeia/client'
 import { type ClusterMap, type ClusterMember, machineAddress } from '@cassiopeia/protocol'
 import { type LanePlan, planLanes } from '../../../packages/server/src/cluster/members/plan-lanes'
 import type { LaneCluster } from '../../../packages/server/test/lanes/lane-cluster'
-import { type LaneKind, type MemberKind, nodeName, type SiteChange } from '../faults'
+import { type LaneKind, type MemberChange, type MemberKind, nodeName } from '../faults'
 import { isAtRest, viewOf } from '../members/map-watch'
 import { Operator, type OperatorParts } from '../members/operator'
 import { CORES } from './draw-lanes'
@@ -72,7 +72,7 @@ export class LaneOperator extends Operator {
   }
 
   protected override perform(
-    change: MemberKind | SiteChange | LaneKind,
+    change: MemberChange,
     draws: readonly number[],
     forMs: number,
   ): Promise<unknown> {

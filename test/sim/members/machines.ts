@@ -133,7 +133,7 @@ export class Machines {
   }
 
   /** Starts a node over its disk, killing it if it runs; resolves when it is a member that serves. */
-  async restart(index: number): Promise<void> {
+  async restart(index: number, changes: Partial<NodeOptions> = {}): Promise<void> {
     const { cluster, inside } = this
     const rack = rackOf(index, this.racks)
     const seeds = this.seeds.get(index)
@@ -143,6 +143,7 @@ export class Machines {
     const node = await startNode({
       ...options,
       ...inside.sites.place(index, { rack }),
+      ...changes,
       listen: cluster.contactPoints[index]!,
       join: seeds,
       rejoin: this.rejoining.has(index),

@@ -177,6 +177,8 @@ function sumOf(map: ClusterMap): number {
     rest.clusterId,
     rest.epoch,
     rest.featureLevel,
+    rest.removeDeadAfterMs,
+    rest.members.map(({ asksShare, isHeld }) => [asksShare, isHeld]),
     rest.members.map(({ id, address, rack, weight, phase }) => [id, address, rack, weight, phase]),
     rest.members.map(({ machine, lane, cores }) => [machine, lane, cores]),
     rest.replicationFactor,

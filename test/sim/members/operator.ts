@@ -10,10 +10,9 @@ import type { SimulatedCluster } from '@cassiopeia/server'
 import {
   type Direction,
   type FaultAction,
-  type LaneKind,
+  type MemberChange,
   type MemberKind,
   nodeName,
-  type SiteChange,
 } from '../faults'
 import type { History } from '../history'
 import type { LaidLinkFaults } from '../laid-faults'
@@ -158,7 +157,7 @@ export class Operator implements LifeRules {
   }
 
   protected perform(
-    change: MemberKind | SiteChange | LaneKind,
+    change: MemberChange,
     draws: readonly number[],
     forMs: number,
   ): Promise<unknown> {
@@ -214,6 +213,10 @@ export class Operator implements LifeRules {
       lives.layOnDisk(action)
       this.after(full.forMs, () => lives.liftFromDisk(action))
     }
+    await this.giveShares(nodes)
+  }
+
+  protected async giveShares(nodes: readonly number[]): Promise<void> {
     const hasShare = (node: number) => this.memberAt(node)?.phase !== 'joined'
     await this.wish({ add: nodes.map((node) => this.addressOf(node)) }, () => nodes.every(hasShare))
   }
@@ -443,7 +446,7 @@ export class Operator implements LifeRules {
   }
 
   /** Whoever leads the voters, as far as that node knows. */
-  private get leader(): number | undefined {
+  protected get leader(): number | undefined {
     const { cluster, lives } = this.parts
     return lives.alive.find(
       (node) => cluster.isRunning(node) && authorityOf(cluster.node(node)).isLeader,

@@ -1,6 +1,7 @@
 import { MEMBER_KINDS, SITE_CHANGES } from '../faults'
 import {
   ATOMIC_SEEDS,
+  AUTOPILOT_SEEDS,
   DATACENTER_SEEDS,
   hasWorkload,
   INDEX_SEEDS,
@@ -28,6 +29,7 @@ const FIRST_SEEDS = {
   indexes: INDEX_SEEDS,
   rowWatches: ROW_WATCH_SEEDS,
   lanes: LANE_SEEDS,
+  autopilot: AUTOPILOT_SEEDS,
   programs: PROGRAM_SEEDS,
 }
 /** Not the seeds of the swarm. */

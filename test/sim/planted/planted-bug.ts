@@ -28,6 +28,7 @@ export interface ClusterBug extends Planted {
     | 'rowWatches'
     | 'programs'
     | 'lanes'
+    | 'autopilot'
   /** Only runs with tables that have this workload alone can. */
   readonly tableWorkload?: string
   /** Only runs with datacenters can. If it needs no fault, calm ones count too. */

@@ -217,7 +217,8 @@ class Shrinker {
   }
 
   private async fewerNodes(): Promise<void> {
-    if ((this.best.plan.sites ?? this.best.plan.lanes) !== undefined) return
+    if ((this.best.plan.sites ?? this.best.plan.lanes ?? this.best.plan.autopilot) !== undefined)
+      return
     for (let nodes = NODES_MIN; nodes < this.best.plan.nodes; nodes += 1) {
       if (await this.try(withNodes(this.best.plan, nodes), WORLDS)) return
     }

@@ -1,5 +1,10 @@
 import { onBrokenInvariant } from '@cassiopeia/protocol'
-import { type ClusterOptions, type SimulatedCluster, startCluster } from '@cassiopeia/server'
+import {
+  type ClusterOptions,
+  type SimulatedCluster,
+  type SimulatedClusterOptions,
+  startCluster,
+} from '@cassiopeia/server'
 import { CALLERS, type CallerName, connectSdk } from './callers'
 import { FAULTS, type FaultName } from './faults'
 import { Load, type Sample } from './load'
@@ -34,7 +39,7 @@ const HEALTHY_MS = 3_000
 
 /** Runs `body` on a cluster whose round trips take half a millisecond. */
 export async function onCluster<Answer>(
-  options: Pick<ClusterOptions, 'nodes' | 'node'> & { readonly seed: number },
+  options: Pick<SimulatedClusterOptions, 'nodes' | 'node' | 'tuning'> & { readonly seed: number },
   body: (cluster: SimulatedCluster) => Promise<Answer>,
 ): Promise<Answer> {
   const node = { partitionBits: 10, replicationFactor: options.nodes, ...options.node }
