@@ -37,6 +37,8 @@ deepTest(
 
     await writeAndCheck()
     for (const node of cluster.nodes) {
+      // A node can go back only while the feature level is that of the release.
+      node.flagsOfBuild = ['--feature-level-max', '8']
       await exchangeProgram(cluster, node, CASSIO)
       await writeAndCheck()
     }
