@@ -199,9 +199,10 @@ function connectReplication({ parts, transport, all }: Wiring): Replication {
     decidedCell: (key, stamp, deadlineMs) => parts.serial.decidedCell(key, stamp, deadlineMs),
     operations: () => coordinator.size,
   })
-  const mover = openMover(repair, settings.moveBytesPerSecondMax, () =>
-    parts.selfRepair.replicaDamage(),
-  )
+  const mover = openMover(repair, settings.moveBytesPerSecondMax, {
+    loads: () => all().loads,
+    ownDamage: () => parts.selfRepair.replicaDamage(),
+  })
   carrier.onHintDropped = (partition) => repair.markDirty(partition)
   const { tombstones } = coordinator.shared
   parts.serial.headers.onTombstones = (partition, count) =>

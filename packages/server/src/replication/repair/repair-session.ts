@@ -35,10 +35,9 @@ const PASSES_MAX = 4
  * Rejected: a grace period instead of steps 4 and 5. The passing of time does not prove that every
  * replica has a tombstone.
  *
- * While a partition moves (`isMove`), the session compares the replicas key by key instead of by
- * digests (`paired-copy.ts`). It copies the differences once, and then hands over the Paxos
- * promises (`moved-promises.ts`). A move between datacenters does use the digests of step 2, so
- * that not all keys cross the link.
+ * While a partition moves (`isMove`), the session copies the differences once, and then hands over
+ * the Paxos promises (`moved-promises.ts`). It uses the digests of step 2 after a complete copy
+ * (`hasCopy`) and between datacenters. Otherwise it compares key by key (`paired-copy.ts`).
  */
 export class RepairSession {
   private readonly context: RepairContext
@@ -110,11 +109,12 @@ export class RepairSession {
   /** Runs a move's comparison. Even equal partitions must hand over their Paxos promises. */
   private async move(all: readonly Work[]): Promise<void> {
     const { context } = this
-    const { epoch, paged, relays } = context.plan
+    const { epoch, paged, relays, hasCopy } = context.plan
     const promises = new MovedPromises(epoch, context.sizes)
     let works = await this.onAll(all, (peer, mine) => promises.gather(peer, mine))
     if (promises.hasIncomplete) works = await this.refill(works)
-    if (paged === undefined) await this.copyByKeys(works)
+    // The source of the copy may have been refilled. Digests would miss cells that expire soon.
+    if (paged === undefined || (hasCopy && promises.hasIncomplete)) await this.copyByKeys(works)
     else await this.copyByPages(await this.begin(works))
     works = context.unblocked(works)
     await context.askAll(works, (participant, mine) => {
@@ -170,7 +170,7 @@ export class RepairSession {
 
   /** Step 1. @returns the partitions that are not blocked. */
   private async begin(works: readonly Work[]): Promise<Work[]> {
-    const { epoch, complete, cutoffMs, paged, isMove = false } = this.context.plan
+    const { epoch, complete, cutoffMs, paged, isMove = false, hasCopy } = this.context.plan
     invariant(!(isMove && complete), 'no repair cutoff rises while a partition moves')
     await this.context.askAll(works, async (participant, mine) => {
       const partitions = mine.map(({ partition }) => partition)
@@ -178,11 +178,12 @@ export class RepairSession {
       const { generation, provenMs, fullDue, salvaged } = await participant.peer.begin(call)
       this.generations.set(participant, generation)
       if (fullDue !== undefined) this.paging.add(participant)
+      const doubted = hasCopy && participant === this.context.own ? [] : fullDue
       mine.forEach((work, i) => {
         work.provenMs = Math.max(work.provenMs, provenMs[i]!)
         // If a replica is absent, do not compare fully. That would prove nothing, so a full
         // comparison would be due again in every session.
-        work.isFull ||= (complete || isMove) && fullDue?.includes(work.partition) === true
+        work.isFull ||= (complete || isMove) && doubted?.includes(work.partition) === true
         if (!isMove || salvaged?.includes(work.partition) !== true) return
         if (work.salvaged !== undefined) this.context.block(work, participant, DAMAGED)
         work.salvaged = participant

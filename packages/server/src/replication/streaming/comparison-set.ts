@@ -16,6 +16,7 @@ import type { Row } from '../../cluster/topology/cluster-view'
  * @param isUsable Whether a replica can take part.
  * @param isGone Whether the comparison may do without the leaving node.
  * @param isMember false for a removed node.
+ * @param source The holder that `own` has copied from. It is preferred to other holders.
  * @returns the other nodes that take part, no more than necessary; undefined if there are too few.
  */
 export function comparisonSet(
@@ -24,6 +25,7 @@ export function comparisonSet(
   isUsable: (seat: number) => boolean,
   isGone: (seat: number) => boolean,
   isMember: (seat: number) => boolean,
+  source?: number,
 ): number[] | undefined {
   const siteOf = row.scheme && row.sites?.of
   const handover = new Handover(row, siteOf, isMember)
@@ -38,7 +40,8 @@ export function comparisonSet(
   else if (leaver >= 0 && !isGone(leaver)) return undefined
   const chosenBits = () => replicaBits(replicas, (seat) => chosen.has(seat))
   const isAmong = (bits: number, seat: number) => (bits & (1 << replicas.indexOf(seat))) !== 0
-  const distanceOf = (seat: number) => (siteOf?.(seat) === siteOf?.(own) ? 0 : 1)
+  const distanceOf = (seat: number) =>
+    seat === source ? 0 : siteOf?.(seat) === siteOf?.(own) ? 1 : 2
   const usable = row.holders.filter(isUsable).sort((a, b) => distanceOf(a) - distanceOf(b))
   const { desired } = handover
   for (const seat of usable) if (isAmong(desired, seat)) chosen.add(seat)

@@ -2,6 +2,7 @@ import type { Clock, Logger, Random, Timers, Tuning } from '@cassiopeia/env'
 import type { CellStore } from '@cassiopeia/storage'
 import type { Counters } from '../../base/common/counters'
 import type { PeerCalls } from '../../base/transport/peer-calls'
+import type { MemberLoads } from '../../cluster/gossip/member-loads'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import type { CellRelay } from '../repair/cell-relay'
 import type { Participant } from '../repair/repair-calls'
@@ -46,6 +47,7 @@ export interface MoverPorts {
   readonly counters: Counters
   /** The number of client requests in flight. */
   readonly operations: () => number
+  readonly loads: () => Pick<MemberLoads, 'of' | 'refresh'>
   readonly bytesPerSecondMax: number
   readonly limits: RepairLimits
   readonly tuning: Tuning | undefined

@@ -2,6 +2,7 @@ import type { MoveReport } from '@cassiopeia/protocol'
 import { isBusyWith } from '../../base/common/busy'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import type { RepairService } from '../repair/repair-service'
+import { ClientActivity } from './client-activity'
 import type { MoverPorts } from './mover-ports'
 import { leadsMove, MovingRows } from './moving-rows'
 import { Pace } from './pace'
@@ -29,10 +30,10 @@ const LATER_MS = 1_000
  * 2. **Open** (`RowOpener`): a joining node takes over a holder's repair cutoff, the stamp up to
  *    which writes are refused, and then accepts writes. The cutoff is made durable first, so that
  *    no cell gets in whose tombstone the holders may have purged.
- * 3. **Copy** (`RowCopier`): the node fetches the holders' cells. This only saves time, because
- *    step 4 finds everything that is missing.
- * 4. **Compare** (`RowComparer`): the node compares itself with the other replicas. Afterwards a
- *    majority of the future holders has every acknowledged write.
+ * 3. **Copy** (`RowCopier`): the node fetches the cells of one holder.
+ * 4. **Compare** (`RowComparer`): the node compares itself with the other replicas. After a
+ *    complete copy, it leaves out the cells that repair has proven. Afterwards a majority of the
+ *    future holders has every acknowledged write.
  * 5. **Report**: the node tells the Raft leader that the row is ready for its next stage.
  *
  * A new datacenter does not count for consistency levels yet, so it is filled without step 4.
@@ -48,8 +49,8 @@ const LATER_MS = 1_000
  *   acknowledgements may have counted towards a quorum.
  *
  * Rejected: holders that push their cells, because the cells of an abandoned copy could arrive
- * late. Also rejected: comparing by the digests of repair, because every replica would first have
- * to flush its memtables.
+ * late. Also rejected: sending whole SSTables, because each holds a range of partitions, of which
+ * the joining node needs only some.
  *
  * `MovingRows` lists the work, and `Pace` limits how fast it is done. docs/internals/moving.md
  * shows why no write is lost, and why no deleted value comes back.
@@ -63,6 +64,7 @@ export class Mover {
   private readonly rows: MovingRows
   private readonly pace: Pace
   private readonly loops: readonly WorkLoop[]
+  private reportedMs = Number.NEGATIVE_INFINITY
 
   constructor(private readonly ports: MoverPorts) {
     const { local, state, clock, timers, bytesPerSecondMax, operations } = ports
@@ -72,7 +74,9 @@ export class Mover {
       hasJoined: (partition) => state.hasJoined(partition),
       fillVersionOf: (partition) => state.fillVersionOf(partition),
     })
-    this.pace = new Pace(bytesPerSecondMax, isBusy, clock, timers)
+    const activity = new ClientActivity(ports.loads)
+    const isIdle = () => activity.isIdle(this.rows.view!.map.members, clock.monotonicMs())
+    this.pace = new Pace(bytesPerSecondMax, isBusy, clock, timers, isIdle)
     const wake = (): void => this.wake()
     const opener = new RowOpener(this.rows, ports, wake)
     const copier = new RowCopier(this.rows, ports, this.pace, wake)
@@ -128,7 +132,11 @@ export class Mover {
     const ready = this.rows.waiting('report')
     if (ready.length === 0) return 'idle'
     const own = ready.filter(({ row }) => leadsMove(this.rows.view!, row))
-    if (own.length > 0) {
+    // Every node stores each change of the map, so rows are reported in few, large groups.
+    const nowMs = this.ports.clock.monotonicMs()
+    const hasWork = (['copy', 'compare'] as const).some((work) => this.rows.waiting(work, 1)[0])
+    if (own.length > 0 && (!hasWork || nowMs - this.reportedMs >= LATER_MS)) {
+      this.reportedMs = nowMs
       await this.onReport({
         partitions: own.map(({ partition }) => partition),
         versions: own.map(({ row }) => row.version),
@@ -141,7 +149,7 @@ export class Mover {
 export function openMover(
   repair: RepairService,
   bytesPerSecondMax: number,
-  ownDamage: MoverPorts['ownDamage'],
+  node: Pick<MoverPorts, 'loads' | 'ownDamage'>,
 ): Mover {
   const { store, local, state, calls, counters, operations, ports } = repair.parts
   const { clock, timers, random, logger, tuning } = ports
@@ -157,7 +165,7 @@ export function openMover(
     random,
     logger,
     own: repair.ownSide,
-    ownDamage,
+    ...node,
     applyAll: (partition, cells) => repair.applyAll(partition, cells),
     participant: (view, seat) => repair.participant(view, seat),
     relay: () => repair.relay,

@@ -25,6 +25,11 @@ export interface RowTask {
   /** The task was created when this node started, not by a change of the map. */
   readonly isFromStart: boolean
   failures: number
+  /**
+   * The holder in this datacenter whose cells this node has copied completely. It is lost by a
+   * restart, as the cells may be.
+   */
+  copiedFrom: number | undefined
 }
 
 export interface LocalPartitions {
@@ -63,7 +68,10 @@ export class MovingRows {
       if (work === undefined) this.tasks.delete(partition)
       else {
         const isFromStart = before === undefined
-        this.tasks.set(partition, { partition, row, work, isFromStart, failures: 0 })
+        const previous = this.tasks.get(partition)
+        const isCopied = work === 'compare' && previous?.row.move?.stage === 'copying'
+        const copiedFrom = isCopied ? previous.copiedFrom : undefined
+        this.tasks.set(partition, { partition, row, work, isFromStart, failures: 0, copiedFrom })
       }
       isNew ||= work !== undefined
     }

@@ -39,7 +39,7 @@ const REMOTE_KEY_MS = 0.001
  * Limits how fast partitions are streamed: by a rate in bytes per second, and by a pause after each
  * batch. The pause is the batch's cost in milliseconds times a factor. The factor rises while
  * clients keep this node or the sender busy. It rises further while this node is overloaded, and
- * falls again afterwards.
+ * falls again afterwards. While no clients use the cluster, only the rate applies.
  */
 export class Pace {
   bytes = 0
@@ -58,6 +58,7 @@ export class Pace {
     private readonly isBusy: () => boolean,
     private readonly clock: Clock,
     private readonly timers: Timers,
+    private readonly isIdle: () => boolean = () => false,
   ) {}
 
   get bytesPerSecond(): number {
@@ -105,7 +106,7 @@ export class Pace {
     } else if (!isCrowded || factor > PAUSE_FACTOR_MAX) {
       this.factor = Math.max(PAUSE_FACTOR_MIN, factor * FACTOR_FALL)
     } else this.factor = Math.min(PAUSE_FACTOR_MAX, factor * FACTOR_RISE)
-    if (isUrgent) return PAUSE_MS_MIN
+    if (isUrgent || this.isIdle()) return PAUSE_MS_MIN
     return Math.min(PAUSE_MS_MAX, Math.max(PAUSE_MS_MIN, costMs * this.factor))
   }
 

@@ -1,5 +1,5 @@
 import { tuningOf } from '@cassiopeia/env'
-import { invariant, STAMP_MS_MAX } from '@cassiopeia/protocol'
+import { FeatureLevel, featureLevelOf, invariant, STAMP_MS_MAX } from '@cassiopeia/protocol'
 import { leaverForDamage } from '../../cluster/members/rebalance/damaged-replicas'
 import { isSchemeMove } from '../../cluster/members/rebalance/row-moves'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
@@ -28,6 +28,15 @@ const ABSENCE_MS_MAX = 60_000
 
 /** No cutoff: all cells count, however new they are. */
 const NO_CUTOFF_MS = STAMP_MS_MAX - 1
+
+/**
+ * How the replicas of a moving partition are compared:
+ *
+ * - `keys`: key by key. This relies on nothing that happened before.
+ * - `unproven`: by digests of the cells above the proof. See `SessionPlan.hasCopy`.
+ * - `remote`: by digests, between datacenters and for a change of the replication scheme.
+ */
+type Method = 'keys' | 'unproven' | 'remote'
 
 interface Absence {
   readonly sinceMs: number
@@ -84,9 +93,8 @@ export class RowComparer {
       waiting = waiting.filter((task) => this.rows.isCurrent(task) && task.work === 'compare')
     }
     const batch = new Map<RowTask, readonly number[]>()
-    // Comparisons between datacenters, and those for a change of the replication scheme, use paged
-    // digests. The others compare key by key. A batch contains only one of the two kinds.
-    let isRemote: boolean | undefined
+    // All rows of a batch use the same method.
+    let method: Method | undefined
     // Avoided nodes come last, so that their failures do not hold up the other partitions.
     for (const usesAvoided of [false, true]) {
       for (const task of waiting) {
@@ -96,9 +104,9 @@ export class RowComparer {
           ? this.othersOf(view, task, usesAvoided, survey)
           : undefined
         if (others === undefined) continue
-        const isAcross = isSchemeMove(task.row.move) || others.some((seat) => view.isRemote(seat))
-        isRemote ??= isAcross
-        if (isAcross === isRemote) batch.set(task, others)
+        const own = methodOf(view, task, others)
+        method ??= own
+        if (own === method) batch.set(task, others)
       }
       if (batch.size > 0) break
     }
@@ -108,7 +116,7 @@ export class RowComparer {
     for (const task of batch.keys()) this.taken.add(task)
     let keys = 0
     try {
-      keys = await this.compare(view, batch, isRemote!)
+      keys = await this.compare(view, batch, method!)
     } catch (error) {
       this.batchSize = Math.max(1, batch.size >>> 1)
       throw error
@@ -117,14 +125,14 @@ export class RowComparer {
     }
     this.batchSize = Math.min(this.batchMax, this.batchSize * 2)
     const tookMs = clock.monotonicMs() - startedMs
-    await this.pace.giveWay(keys, tookMs, isUrgent(view, [...batch.keys()]), isRemote)
+    await this.pace.giveWay(keys, tookMs, isUrgent(view, [...batch.keys()]), method === 'remote')
     return 'more'
   }
 
   /** The other nodes that take part in a comparison; undefined if too few are usable. */
   private othersOf(
     view: ClusterView,
-    { row, partition }: RowTask,
+    { row, partition, copiedFrom }: RowTask,
     usesAvoided: boolean,
     survey: DamageSurvey,
   ): readonly number[] | undefined {
@@ -143,7 +151,7 @@ export class RowComparer {
       (usesAvoided || (this.troubledUntilMs.get(seat) ?? 0) <= nowMs)
     const isGone = (seat: number) => unfit.includes(seat) || this.isGone(view, seat)
     const isMember = (seat: number) => view.memberAt(seat) !== undefined
-    return comparisonSet(row, view.ownIndex, isUsable, isGone, isMember)
+    return comparisonSet(row, view.ownIndex, isUsable, isGone, isMember, copiedFrom)
   }
 
   /** Whether the comparison need not wait any longer for a leaving node that cannot take part. */
@@ -161,7 +169,7 @@ export class RowComparer {
   private async compare(
     view: ClusterView,
     batch: ReadonlyMap<RowTask, readonly number[]>,
-    isRemote: boolean,
+    method: Method,
   ): Promise<number> {
     const { own, store, cutoffs, relay } = this.ports
     const tasks = [...batch.keys()]
@@ -185,11 +193,9 @@ export class RowComparer {
       cutoffMs: NO_CUTOFF_MS,
       isMove: true,
       refill: this.refillOf(view, batch),
-      ...(isRemote && {
-        ...cutoffs(),
-        paged: { isFullDue: () => false },
-        relays: relay().relaysIn(view),
-      }),
+      hasCopy: method === 'unproven',
+      ...(method !== 'keys' && { ...cutoffs(), paged: { isFullDue: () => false } }),
+      ...(method === 'remote' && { relays: relay().relaysIn(view) }),
     }
     let keys = 0
     const watch: SessionWatch = {
@@ -250,4 +256,10 @@ export class RowComparer {
     if (seat === undefined) return
     this.troubledUntilMs.set(seat, this.ports.clock.monotonicMs() + TROUBLE_MS)
   }
+}
+
+function methodOf(view: ClusterView, task: RowTask, others: readonly number[]): Method {
+  if (isSchemeMove(task.row.move) || others.some((seat) => view.isRemote(seat))) return 'remote'
+  const isCopied = task.copiedFrom !== undefined && others.includes(task.copiedFrom)
+  return isCopied && featureLevelOf(view.map) >= FeatureLevel.partialRepair ? 'unproven' : 'keys'
 }

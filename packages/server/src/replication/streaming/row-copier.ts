@@ -25,9 +25,9 @@ const PAGE_MS_MAX = 10_000
 const NEAR_ATTEMPTS = 3
 
 /**
- * Step 3 of `mover.ts`: fetches the cells of partitions that this node joins. The copy may be
- * incomplete, because the comparison that follows finds all missing cells. This node pulls each
- * page of cells, so no cells of an abandoned copy arrive late.
+ * Step 3 of `mover.ts`: fetches the cells of partitions that this node joins. The comparison that
+ * follows finds all missing cells, unless `RowTask.copiedFrom` says that the copy is complete. This
+ * node pulls each page of cells, so no cells of an abandoned copy arrive late.
  *
  * With datacenters (`Row.scheme`) there may be no comparison afterwards, so the copy is never
  * skipped. The copied cells are then made durable before this node reports the copy as done,
@@ -58,7 +58,7 @@ export class RowCopier {
     if (waiting.length === 0) return 'idle'
     const skipped = this.isUsed ? [] : waiting.filter(({ row }) => row.scheme === undefined)
     if (skipped.length > 0) {
-      this.finish(skipped)
+      this.finish(skipped, undefined)
       return 'more'
     }
     const first = waiting.find((task) => sourceOf(view, task) >= 0)
@@ -119,7 +119,8 @@ export class RowCopier {
         ({ partition }) => until === undefined || partition < until.partition,
       )
       if (done.some(({ row }) => row.scheme !== undefined)) await store.sync()
-      this.finish(done.filter((task) => !refused.has(task)))
+      const whole = done.filter((task) => !refused.has(task))
+      this.finish(whole, isRemote ? undefined : source)
       left = left.slice(done.length)
       afterKey = until?.afterKey
       const rest = (bytes: number, tookMs: number) =>
@@ -181,9 +182,10 @@ export class RowCopier {
     })
   }
 
-  private finish(tasks: readonly RowTask[]): void {
+  private finish(tasks: readonly RowTask[], copiedFrom: number | undefined): void {
     for (const task of tasks) {
       invariant(task.work === 'copy', 'a partition is copied once')
+      task.copiedFrom = copiedFrom
       task.work = task.row.move!.stage === 'copying' ? 'report' : 'compare'
     }
     if (tasks.length > 0) this.onCopied()

@@ -58,6 +58,8 @@ export class NodeLiveness {
   /** For how long a partition's move has lacked the live replicas it needs; 0 if it has them. */
   stalledMs(row: ReplicaRow): number {
     const { joiner } = row.move!
+    const isWhole = row.scheme === undefined && row.holders.every((seat) => this.isLive(seat))
+    if (isWhole && (joiner < 0 || this.isLive(joiner))) return 0
     const handover = new Handover(row, this.siteOf, (seat) => this.isMember(seat))
     const { replicas } = handover
     const sources = replicaBits(replicas, (seat) => seat !== joiner)
