@@ -6,14 +6,14 @@ const { join, resolve } = require('node:path')
 const { setTimeout: sleep } = require('node:timers/promises')
 const { freePorts, stop } = require('../../common/processes')
 
-const LAUNCHER = resolve(__dirname, '../../../packages/cli/bin/cassio.js')
 /** A node that tells its status works for milliseconds: more often, it would be felt by every call that is measured. */
 const LOOK_EVERY_MS = 1_000
 const LIMIT_MS = 3_600_000
 
 class Cluster {
   /** @param profiles Where each node leaves a profile of its processor time when it ends. */
-  constructor(profiles) {
+  constructor(profiles, repository = resolve(__dirname, '../../..')) {
+    this.launcher = resolve(repository, 'packages/cli/bin/cassio.js')
     this.directory = mkdtempSync(join(tmpdir(), 'cassio-bench-'))
     this.flags = profiles === undefined ? [] : ['--cpu-prof', '--cpu-prof-dir', resolve(profiles)]
     this.nodes = new Map()
@@ -37,7 +37,7 @@ class Cluster {
   start(address, ...way) {
     const data = join(this.directory, address.replace(':', '-'))
     const args = ['node', '--listen', address, ...way, '--data', data, '--log-level', 'error']
-    const child = spawn(process.execPath, [...this.flags, LAUNCHER, ...args], {
+    const child = spawn(process.execPath, [...this.flags, this.launcher, ...args], {
       stdio: ['ignore', 'ignore', 'inherit'],
     })
     this.nodes.set(address, child)

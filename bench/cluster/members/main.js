@@ -5,8 +5,9 @@
  * processes on loopback.
  *
  *   npm run bench -- members [--small] [--mb 1000] [--value-bytes 1024] [--rate CALLS/S]
- *     [--out bench/results/members] [--json] [--profiles DIRECTORY]
+ *     [--out bench/results/members] [--json] [--profiles DIRECTORY] [--repository DIRECTORY]
  *
+ * With --rate 0 the cluster is idle, and the report has the processor time of a moved byte.
  * In the end every replica of a sample of the keys must have the newest version.
  */
 const { tmpdir } = require('node:os')
@@ -15,6 +16,7 @@ const { setTimeout: sleep } = require('node:timers/promises')
 const { parseArgs } = require('node:util')
 const { CassioClient } = require('../../../packages/client')
 const { cellBytes } = require('../../../packages/protocol')
+const { cpuMicros } = require('../../common/cpu-time')
 const { KEY_BYTES, storedKey } = require('../../common/keys')
 const { describeMachine } = require('../../common/machine')
 const { number, table, whole } = require('../../common/markdown')
@@ -31,6 +33,7 @@ const { values } = parseArgs({
     out: { type: 'string' },
     json: { type: 'boolean', default: false },
     profiles: { type: 'string' },
+    repository: { type: 'string' },
   },
 })
 const megabytes = Number(values.mb ?? (values.small ? 1 : 1_000))
@@ -53,7 +56,7 @@ const FOUNDER_FLAGS = values.small ? ['--partition-bits', '10'] : []
 const SAMPLE = Math.min(keys, 1_000)
 
 async function main() {
-  const cluster = new Cluster(values.profiles)
+  const cluster = new Cluster(values.profiles, values.repository)
   let client
   let load
   try {
@@ -79,7 +82,7 @@ async function measure(cluster, client, load) {
     load.enter(phase)
   }
   enter('before')
-  load.begin(rate)
+  if (rate > 0) load.begin(rate)
   await sleep(QUIET_MS)
   const newcomer = await joined(cluster, client)
   enter('a node is added')
@@ -115,6 +118,8 @@ async function joined(cluster, client) {
 /** Changes members, and waits until all data is where it is to be. */
 async function change(cluster, client, wish) {
   const bytesBefore = await bytesMoved(cluster, client)
+  const micros = () => [...cluster.nodes.values()].reduce((sum, { pid }) => sum + cpuMicros(pid), 0)
+  const microsBefore = micros()
   const startedMs = performance.now()
   const { plan, epoch } = await client.members({ action: 'change', wish }, { timeoutMs: 60_000 })
   await until('all data is in its place', async () =>
@@ -122,10 +127,11 @@ async function change(cluster, client, wish) {
   )
   const seconds = secondsSince(startedMs)
   const bytes = (await bytesMoved(cluster, client)) - bytesBefore
+  const nanosPerByte = ((micros() - microsBefore) * 1_000) / bytes
   const { partitionBits } = client.clusterMap()
   const bytesOfPartition = (keys * cellBytes(KEY_BYTES, valueBytes)) / 2 ** partitionBits
   const leastBytes = plan.leastReplicas * bytesOfPartition
-  return { seconds, bytes, leastBytes, mbPerSecond: bytes / 1e6 / seconds }
+  return { seconds, bytes, leastBytes, nanosPerByte, mbPerSecond: bytes / 1e6 / seconds }
 }
 
 /** By all nodes that live, since they started. */
@@ -164,12 +170,13 @@ function markdownOf(machine, { capacity, rate, added, replaced, phases }) {
   const moves = [
     ['a node is added', added],
     ['a dead node is replaced', replaced],
-  ].map(([name, { seconds, bytes, leastBytes, mbPerSecond }]) => [
+  ].map(([name, { seconds, bytes, leastBytes, mbPerSecond, nanosPerByte }]) => [
     name,
     `${number(seconds)} s`,
     `${number(bytes / 1e6)} MB`,
     `${number(mbPerSecond)} MB/s`,
     (bytes / leastBytes).toFixed(3),
+    ...(rate === 0 ? [`${number(nanosPerByte)} ns`] : []),
   ])
   const ms = (value) => `${number(value)} ms`
   const latencies = Object.entries(phases).map(([name, { calls, reads, writes, errors }]) => [
@@ -181,16 +188,16 @@ function markdownOf(machine, { capacity, rate, added, replaced, phases }) {
   return `# Members that change under load
 
 ${whole(keys)} keys with values of ${valueBytes} bytes, ${REPLICAS} replicas of each, on ${NODES} nodes that share the machine with their
-client. Gets and sets at QUORUM: ${whole(rate)} a second. 256 callers that wait for their answers reach ${whole(capacity)}. \`npm run bench:members\` repeats it.
+client. Gets and sets at QUORUM: ${whole(rate)} a second. 256 callers that wait for their answers reach ${whole(capacity)}. \`npm run bench -- members --mb ${megabytes} --rate ${rate}\` repeats it.
 
 ${cpu}, ${cores} cores, ${memoryGib} GiB, ${fileSystem}, Node ${node}, ${commit}, ${at}, load ${load}
 
-${table(['change', 'time', 'data moved', 'rate', 'of the least possible'], moves)}
+${table(['change', 'time', 'data moved', 'rate', 'of the least possible', ...(rate === 0 ? ['processor time a byte'] : [])], moves)}
 
 From the kill to full replication: ${number(replaced.sinceKillSeconds)} s, of which a new node took
 ${number(replaced.sinceKillSeconds - replaced.seconds)} s to start and join.
 
-${table(['', 'calls', 'get p50', 'p99', 'set p50', 'p99', 'errors'], latencies)}
+${rate === 0 ? '' : table(['', 'calls', 'get p50', 'p99', 'set p50', 'p99', 'errors'], latencies)}
 `
 }
 
