@@ -227,7 +227,7 @@ const PURE = [
   'packages/server/src/replication/hints/hint-format.ts',
   'packages/server/src/replication/hints/gathered-batch.ts',
   'packages/server/src/replication/streaming/comparison-set.ts',
-  'packages/server/src/replication/streaming/moving-rows.ts',
+  'packages/server/src/replication/streaming/moving-partitions.ts',
   'packages/server/src/replication/replica/repair-cutoffs.ts',
   'packages/server/src/replication/repair/entries.ts',
   'packages/server/src/replication/coordinator/write-core.ts',

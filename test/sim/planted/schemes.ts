@@ -9,7 +9,7 @@ import { majoritiesOf } from '../../../packages/server/src/cluster/members/rebal
 import { SchemeSteps } from '../../../packages/server/src/cluster/members/rebalance/scheme-steps'
 import { SerialService } from '../../../packages/server/src/replication/paxos/serial-service'
 import { RepairState } from '../../../packages/server/src/replication/repair/repair-state'
-import { MovingRows } from '../../../packages/server/src/replication/streaming/moving-rows'
+import { MovingPartitions } from '../../../packages/server/src/replication/streaming/moving-partitions'
 import { all, type PlantedBug, replace, replaceGetter } from './planted-bug'
 
 const MODEL = {
@@ -132,13 +132,18 @@ export const SCHEME_BUGS: readonly PlantedBug[] = [
   {
     rig: 'tests',
     name: 'a node that restarts during a fill keeps the copy of an earlier move',
-    suites: ['packages/server/test/replication/streaming/moving-rows'],
+    suites: ['packages/server/test/replication/streaming/moving-partitions'],
     plant: () =>
       replace(
-        MovingRows,
+        MovingPartitions,
         'workFor',
         (workFor) =>
-          function (this: MovingRows, own: number, partition: number, row: { version: number }) {
+          function (
+            this: MovingPartitions,
+            own: number,
+            partition: number,
+            row: { version: number },
+          ) {
             const version = Reflect.get(this, 'local').fillVersionOf(partition) ?? row.version
             return workFor.call(this, own, partition, { ...row, version })
           },

@@ -1,28 +1,28 @@
 import type { Ports, Timer } from '@cassiopeia/env'
-import { DeadlineQueue, type Sleeper } from './deadline-queue'
+import { DeadlineQueue, type Scheduled } from './deadline-queue'
 
-/** Wakes any number of sleepers (objects that each wait for a time) with a single timer. */
-export class Alarm<T extends Sleeper> {
+/** Wakes any number of entries (objects that each wait for a time) with a single timer. */
+export class Alarm<T extends Scheduled> {
   private readonly queue = new DeadlineQueue<T>()
   private timer: Timer | undefined
   /** When the timer fires; Infinity when it is not set. */
   private timerMs = Number.POSITIVE_INFINITY
   private isClosed = false
 
-  /** @param onWake May set the alarm for the same sleeper again. */
+  /** @param onWake May set the alarm for the same entry again. */
   constructor(
     private readonly ports: Pick<Ports, 'clock' | 'timers'>,
-    private readonly onWake: (sleeper: T, nowMs: number) => void,
+    private readonly onWake: (entry: T, nowMs: number) => void,
   ) {}
 
-  /** Sets or replaces the sleeper's wake time. Times are rounded up to ticks of 10 ms. */
-  set(sleeper: T, dueMs: number, nowMs: number): void {
-    const wakeMs = this.queue.schedule(sleeper, dueMs)
+  /** Sets or replaces the entry's wake time. Times are rounded up to ticks of 10 ms. */
+  set(entry: T, dueMs: number, nowMs: number): void {
+    const wakeMs = this.queue.schedule(entry, dueMs)
     if (wakeMs < this.timerMs) this.arm(wakeMs, nowMs)
   }
 
-  cancel(sleeper: T): void {
-    this.queue.cancel(sleeper)
+  cancel(entry: T): void {
+    this.queue.cancel(entry)
   }
 
   /** Cancels the timer for good. */
@@ -52,7 +52,7 @@ export class Alarm<T extends Sleeper> {
     if (this.isClosed) return
     const nowMs = this.ports.clock.monotonicMs()
     this.timerMs = Number.POSITIVE_INFINITY
-    for (const sleeper of this.queue.collect(nowMs)) this.onWake(sleeper, nowMs)
+    for (const entry of this.queue.collect(nowMs)) this.onWake(entry, nowMs)
     const { nextMs } = this.queue
     if (nextMs < this.timerMs) this.arm(nextMs, nowMs)
   }

@@ -20,7 +20,7 @@ import type { Body, OutgoingRequest } from '../connection/request'
 import type { CallTrace } from '../tracing/call-trace'
 import type { AnswerShape } from './answers'
 import type { SizedCall } from './byte-window'
-import { NOT_SLEEPING, type Sleeper } from './deadline-queue'
+import { type Scheduled, UNSCHEDULED } from './deadline-queue'
 import type { Hold, KeyLane } from './order/lane'
 import { lacksReplicas } from './retry-policy'
 import { Avoidance, type RoutableRequest } from './routing-policy'
@@ -113,9 +113,9 @@ export function asksForMap(body: Body): boolean {
  * One API call in flight: what was asked for, its requests, and what the nodes have answered so
  * far. This class only keeps the state; the dispatcher decides.
  */
-export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> {
-  wakeMs = NOT_SLEEPING.wakeMs
-  index = NOT_SLEEPING.index
+export class Operation implements Scheduled, SizedCall, RoutableRequest<PoolNode> {
+  wakeMs = UNSCHEDULED.wakeMs
+  index = UNSCHEDULED.index
   isDone = false
   weight = 0
   /** The newest request in flight; `older` leads to the others. Writes have at most one. */

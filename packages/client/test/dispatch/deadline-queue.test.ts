@@ -1,17 +1,17 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import {
   DeadlineQueue,
-  NOT_SLEEPING,
-  type Sleeper,
+  type Scheduled,
   TICK_MS,
+  UNSCHEDULED,
 } from '../../src/dispatch/deadline-queue'
 
-interface Named extends Sleeper {
+interface Named extends Scheduled {
   readonly name: number
 }
 
 function sleeper(name: number): Named {
-  return { ...NOT_SLEEPING, name }
+  return { ...UNSCHEDULED, name }
 }
 
 describe('deadline queue', () => {

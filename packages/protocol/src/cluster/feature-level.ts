@@ -82,7 +82,7 @@ export const FeatureLevel = Object.freeze({
   lastingBatches: 8,
   /** Agents keep the holder of each Consul lock under a reserved key too. */
   lockHolders: 8,
-  /** Nodes answer the call `default-ttls`, so writes at QUORUM can require a TTL lease. */
+  /** Nodes answer the call `default-ttls`, so writes at QUORUM can have their TTLs confirmed. */
   ttlLeases: 8,
   /** A write to one row may be several cells, of which older nodes could read only some. */
   splitWrites: 8,

@@ -41,7 +41,7 @@ import { ASSEMBLY_SHARE, CollectionReader } from '../services/keys/collection-re
 import { KeyService } from '../services/keys/key-service'
 import { NodeContext } from '../services/keys/node-context'
 import { RequestBudget } from '../services/keys/request-budget'
-import { TtlLease } from '../services/keys/ttl-lease'
+import { TtlConfirmation } from '../services/keys/ttl-confirmation'
 import { KeyspaceLoader } from '../services/keyspaces/keyspace-loader'
 import { LeaseLoader } from '../services/leases/lease-loader'
 import { NodeReports } from '../services/reports/node-reports'
@@ -369,7 +369,7 @@ function connectKeyServices(
     audit,
     notFormed,
   })
-  const ttlLease: TtlLease = new TtlLease(
+  const ttlConfirmation: TtlConfirmation = new TtlConfirmation(
     {
       calls,
       membership,
@@ -392,7 +392,7 @@ function connectKeyServices(
     })
   const context: NodeContext = new NodeContext({
     machine,
-    ttlLease,
+    ttlConfirmation,
     namedNode: gossipService.namedNode,
     bucket: { read: (name, deadlineMs) => bucket.read(name, deadlineMs) },
     budgets,
@@ -436,7 +436,7 @@ function connectKeyServices(
   const leases = new LeaseLoader({ node: context, store, serial, calls, nodeId })
   const generations = connectGenerations(parts, context)
   const keyspaces = new KeyspaceLoader({
-    ttlLease,
+    ttlConfirmation,
     store,
     calls,
     ports,

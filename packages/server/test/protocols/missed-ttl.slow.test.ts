@@ -19,9 +19,9 @@ async function pipeline(client: RespClient, lines: string): Promise<unknown> {
   return (await Promise.all(asked)).at(-1)
 }
 
-/** Writes through a node with pauses, and returns how many of the writes waited for a lease. */
+/** Writes through a node with pauses, and returns how many of the writes waited for a confirmation. */
 async function countWaits(cluster: SimulatedCluster, node: number): Promise<number> {
-  const waits = jest.spyOn(cluster.node(node).context.ttlLease, 'wait')
+  const waits = jest.spyOn(cluster.node(node).context.ttlConfirmation, 'wait')
   const redis = await RespClient.dial(cluster, node)
   for (let i = 0; i < 4; i += 1) {
     expect(await cluster.run(pipeline(redis, 'SELECT shop|SET k 1'))).toBe('OK')
@@ -93,7 +93,7 @@ test.each([
     }),
 )
 
-test('keyspaces: after idling, a crash of a peer or a restart: no write waits for a lease', () =>
+test('keyspaces: after idling, a crash of a peer or a restart: no write waits for a confirmation', () =>
   withCluster(OPTIONS, async (cluster) => {
     await createKeyspaces(cluster, 'shop')
     await cluster.advance(30_000)
@@ -101,7 +101,7 @@ test('keyspaces: after idling, a crash of a peer or a restart: no write waits fo
     cluster.kill(2)
     expect(await countWaits(cluster, 0)).toBe(0)
     await cluster.run(cluster.restart(2))
-    // The peers' greetings bring the lease. They come well before the first regular heartbeat.
+    // The peers' greetings bring the confirmation. They come well before the first regular heartbeat.
     await cluster.advance(20)
     expect(await countWaits(cluster, 2)).toBe(0)
   }))

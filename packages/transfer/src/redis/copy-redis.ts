@@ -13,7 +13,7 @@ import { type Login, RedisErrorReply } from './connection'
 import type { CopiedKeys } from './copied-keys'
 import { CopiedStreams, digestOf } from './copied-streams'
 import { findDeleted, hasLostItsData } from './deleted-keys'
-import { KeyQueue, type Work } from './key-queue'
+import { KeyWorkQueue, type Work } from './key-work-queue'
 import { type Reason, SkippedKeys } from './skipped-keys'
 import {
   isReplaced,
@@ -29,7 +29,7 @@ import {
  * 1. Before anything is read, Redis is asked to report which keys change (`ChangeFeed`).
  * 2. A *pass* lists all keys with SCAN, and copies each.
  * 3. A key that changes is copied again. The same key is never copied twice at the same time, so
- *    its last state wins (`KeyQueue`).
+ *    its last state wins (`KeyWorkQueue`).
  * 4. At the end all streams are read again, and copied if they have changed (`CopiedStreams`).
  *
  * Reports of changes may be lost when a connection breaks, or while no import runs. Another pass
@@ -101,7 +101,7 @@ export class RedisCopy {
   readonly left = new SkippedKeys()
   private readonly source: RedisSource
   private readonly retryPolicy: RetryPolicy
-  private readonly work = new KeyQueue((...job) => this.attempt(...job))
+  private readonly work = new KeyWorkQueue((...job) => this.attempt(...job))
   private readonly streams = new CopiedStreams()
   /** While a pass follows deletions: the keys that it has found to be deleted in Redis. */
   private deleted: KeySet | undefined

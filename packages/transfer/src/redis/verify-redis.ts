@@ -15,7 +15,7 @@ import { prefixed } from '../import/run-import'
 import { compareKey } from './compare-key'
 import type { Login } from './connection'
 import { readable, reasonOf, takesPages, whileReplaced } from './copy-redis'
-import { KeyQueue, type Work } from './key-queue'
+import { KeyWorkQueue, type Work } from './key-work-queue'
 import { SkippedKeys } from './skipped-keys'
 import { RedisSource, SCAN_START } from './source'
 
@@ -82,7 +82,7 @@ export class RedisVerify {
   private async compareAll(
     pages: AsyncIterable<readonly Buffer[]> | Iterable<readonly Buffer[]>,
   ): Promise<void> {
-    const work = new KeyQueue((...job) => this.attempt(...job))
+    const work = new KeyWorkQueue((...job) => this.attempt(...job))
     try {
       for await (const page of pages) {
         for (const key of page) work.add(key, false)

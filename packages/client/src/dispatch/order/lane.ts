@@ -1,4 +1,4 @@
-import { NOT_SLEEPING, type Sleeper } from '../deadline-queue'
+import { type Scheduled, UNSCHEDULED } from '../deadline-queue'
 
 /** A place in a lane for updates, which need a read and a write with no other write between. */
 export class Hold {
@@ -29,9 +29,9 @@ export interface Claimant {
 export const CHAIN_MAX = 128
 
 /** The calls on one key. */
-export class KeyLane<Operation, Attempt> implements Sleeper {
-  wakeMs = NOT_SLEEPING.wakeMs
-  index = NOT_SLEEPING.index
+export class KeyLane<Operation, Attempt> implements Scheduled {
+  wakeMs = UNSCHEDULED.wakeMs
+  index = UNSCHEDULED.index
   /** The writes that have begun and not ended. */
   readonly running = new Set<Operation>()
   readonly queue: (Operation | Hold)[] = []

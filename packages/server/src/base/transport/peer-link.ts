@@ -140,7 +140,7 @@ export class PeerLink implements LinkOwner {
   readonly clock = new RemoteClock()
   /** An upper bound for how far the peer's monotonic clock is ahead of this node's. */
   clockAheadMaxMs = Number.POSITIVE_INFINITY
-  /** When the peer last had no newer default TTLs than this node: see `ttl-lease.ts`. */
+  /** When the peer last had no newer default TTLs than this node: see `ttl-confirmation.ts`. */
   confirmedMs = Number.NEGATIVE_INFINITY
   /** A map of this node and a newer one of the peer that have the same default TTLs. */
   sameTtls: { readonly ownEpoch: number; readonly epoch: number } | undefined = undefined

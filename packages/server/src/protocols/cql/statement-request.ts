@@ -133,7 +133,7 @@ export class StatementRequest implements Execution, Waiter {
   /** The schema of the latest plan, and the latest one for which the node has asked its peers. */
   private schema: Schema | undefined
   private doubtedSchema: Schema | undefined
-  private hasTtlLease = false
+  private hasTtlConfirmation = false
   private hasYielded = false
 
   constructor(
@@ -333,22 +333,23 @@ export class StatementRequest implements Execution, Waiter {
   }
 
   /** @returns true if the statement begins again once its default TTLs are confirmed. */
-  private waitsForTtlLease(plan: Plan): boolean {
-    const { ttlLease } = this.context.node
-    if (plan.uses.length === 1 && ttlLease.allows(plan.uses[0]!.table.keyspaceId)) return false
-    const lacking = plan.uses.filter(({ table }) => !ttlLease.allows(table.keyspaceId))
-    if (lacking.length === 0 || this.hasTtlLease) return false
+  private waitsForTtlConfirmation(plan: Plan): boolean {
+    const { ttlConfirmation } = this.context.node
+    if (plan.uses.length === 1 && ttlConfirmation.allows(plan.uses[0]!.table.keyspaceId))
+      return false
+    const lacking = plan.uses.filter(({ table }) => !ttlConfirmation.allows(table.keyspaceId))
+    if (lacking.length === 0 || this.hasTtlConfirmation) return false
     const level = consistencyOf(plan.writeType === 'CAS' ? CqlLevel.QUORUM : this.level)
     // Without a live quorum the statement fails by itself, with the numbers that drivers expect.
     const ids = [...new Set(lacking.map(({ table }) => table.keyspaceId))].filter(
-      (id) => !ttlLease.allows(id, level) && ttlLease.canRenew(id),
+      (id) => !ttlConfirmation.allows(id, level) && ttlConfirmation.canRenew(id),
     )
     if (ids.length === 0) return false
     this.hasPassedGate = false
-    const leases = Promise.all(ids.map((id) => ttlLease.wait(id, this.deadlineMs)))
-    this.ungated(leases).then(
+    const confirmations = Promise.all(ids.map((id) => ttlConfirmation.wait(id, this.deadlineMs)))
+    this.ungated(confirmations).then(
       () => {
-        this.hasTtlLease = true
+        this.hasTtlConfirmation = true
         this.session.connection.goOn()
         this.attempt()
       },
@@ -439,7 +440,7 @@ export class StatementRequest implements Execution, Waiter {
 
   private execute(plan: Plan): void {
     const { node, tables, clock } = this.context
-    if (plan.writeType !== undefined && this.waitsForTtlLease(plan)) return
+    if (plan.writeType !== undefined && this.waitsForTtlConfirmation(plan)) return
     this.checkGuards(plan)
     if (this.ttlClockMs !== undefined) checkOwnClock(plan, this.level)
     // A statement that begins again binds its values again.

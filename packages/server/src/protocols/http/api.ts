@@ -113,10 +113,10 @@ export class Api {
       if (
         isChange &&
         GATED_PATHS.has(route.path) &&
-        this.lacksTtlLease(exchange, parameters.consistency)
+        this.lacksTtlConfirmation(exchange, parameters.consistency)
       ) {
         const wait = (deadlineMs: number) =>
-          this.node.ttlLease.wait(exchange.keyspace.id, deadlineMs)
+          this.node.ttlConfirmation.wait(exchange.keyspace.id, deadlineMs)
         parameters = {
           ...parameters,
           timeout: await this.waitWithin(exchange, parameters.timeout, wait),
@@ -154,9 +154,9 @@ export class Api {
     if (exchange.isOver) throw new CallerGone()
   }
 
-  private lacksTtlLease({ keyspace }: Exchange, given: unknown): boolean {
+  private lacksTtlConfirmation({ keyspace }: Exchange, given: unknown): boolean {
     const level = ConsistencyLevel[given as ConsistencyLevel] ?? keyspace.level
-    return keyspace.id !== 0 && !this.node.ttlLease.allows(keyspace.id, level)
+    return keyspace.id !== 0 && !this.node.ttlConfirmation.allows(keyspace.id, level)
   }
 
   /**

@@ -57,16 +57,16 @@ export function checkKeyspaces(rules: KeyspaceRules, params: unknown, epoch?: nu
   if (refusal !== undefined) throw refusal
 }
 
-/** Returns a promise if a call may write with a default TTL, and must first wait for a lease. */
-export function untilTtlLease(
-  { ttlLease, coordinator }: NodeContext,
+/** Returns a promise if a call may write with a default TTL, and needs a confirmation first. */
+export function untilTtlConfirmation(
+  { ttlConfirmation, coordinator }: NodeContext,
   method: string,
   params: unknown,
   deadlineMs: number,
 ): Promise<unknown> | undefined {
   const hasKeyspaces = coordinator.shared.keyspaces.epoch > 0
   if (!hasKeyspaces || method === 'touch' || useOf(method, params) !== 'write') return undefined
-  return ttlLease.waitForKeys(keysOfCall(params), deadlineMs)
+  return ttlConfirmation.waitForKeys(keysOfCall(params), deadlineMs)
 }
 
 function useOf(method: string, params: unknown): KeyUse {

@@ -419,7 +419,7 @@ export class ClientSession implements LinkOwner, Requester {
     if (!this.permits('write', buffer, from, keyAt, keyAt + keyLength)) return
     if (buffer[keyAt] === RESERVED_BYTE && !hasLease) {
       const keyspaceId = keyspaceIdOfKey(buffer, keyAt, keyAt + keyLength)
-      if (keyspaceId !== 0 && !this.node.ttlLease.allows(keyspaceId, level)) {
+      if (keyspaceId !== 0 && !this.node.ttlConfirmation.allows(keyspaceId, level)) {
         this.putWithLease(id, keyspaceId, Buffer.from(buffer.subarray(from, to)))
         return
       }
@@ -461,7 +461,7 @@ export class ClientSession implements LinkOwner, Requester {
   /** Serves a PUT again once the default TTL of its keyspace is confirmed. */
   private putWithLease(id: number, keyspaceId: number, request: Buffer): void {
     this.open(id, request.length, 0)
-    this.node.ttlLease.wait(keyspaceId, this.deadlineOf(request, Request.deadline)).then(
+    this.node.ttlConfirmation.wait(keyspaceId, this.deadlineOf(request, Request.deadline)).then(
       () => this.settle(id) && this.onPut(request, 0, request.length, true),
       (error: Error) => this.onFailed(id, error),
     )

@@ -137,7 +137,8 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
   private beginInKeyspace(name: PlainName): BeginResult {
     const { reader } = this
     const { prefix, id } = this.session.keyspace
-    if (name !== 'get' && !this.admission.hasTtlLease(id, this.session.level)) return BeginResult.no
+    if (name !== 'get' && !this.admission.hasTtlConfirmation(id, this.session.level))
+      return BeginResult.no
     const request = wholeRequest(prefix, reader, name === 'mset' ? 2 : reader.count)
     return request === undefined ? BeginResult.no : this.beginPlain(name, request)
   }
@@ -194,7 +195,7 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     const isAdmitted =
       chain === undefined ? order.admits(hash, 0, ordering) : order.admitsToChain(hash, ordering)
     if (!isAdmitted) return false
-    if (spec !== undefined && this.admission.waitsForTtlLease(spec, session)) return false
+    if (spec !== undefined && this.admission.waitsForTtlConfirmation(spec, session)) return false
     const { login } = this.auth
     const mayCount = found instanceof Command && !this.isCounted
     const rateLimitError = mayCount

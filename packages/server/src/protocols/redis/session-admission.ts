@@ -35,8 +35,8 @@ export class SessionAdmission {
   /** How many more requests may begin in the turn that the gate has granted. */
   private passes = 0
   private isWaiting = false
-  /** Set if the next request has had to wait for a `TtlLease`. */
-  private lease: 'awaited' | 'granted' | CassioError | undefined
+  /** Set if the next request has had to wait for a `TtlConfirmation`. */
+  private confirmation: 'awaited' | 'granted' | CassioError | undefined
 
   /** @param serve Makes the session retry its requests. */
   constructor(
@@ -60,34 +60,36 @@ export class SessionAdmission {
   }
 
   /** Whether a write in this keyspace may take the fast path. */
-  hasTtlLease(keyspaceId: number, level: ConsistencyCode): boolean {
-    return this.lease === undefined && this.gateway.node.ttlLease.allows(keyspaceId, level)
+  hasTtlConfirmation(keyspaceId: number, level: ConsistencyCode): boolean {
+    return (
+      this.confirmation === undefined && this.gateway.node.ttlConfirmation.allows(keyspaceId, level)
+    )
   }
 
-  /** Whether the next command must wait for a `TtlLease`. If so, `serve` is called later. */
-  waitsForTtlLease(
+  /** Whether the next command must wait for a `TtlConfirmation`. If so, `serve` is called later. */
+  waitsForTtlConfirmation(
     spec: CommandSpec,
     { keyspace, level }: Pick<ClientState, 'keyspace' | 'level'>,
   ): boolean {
-    if (this.lease !== undefined) return this.lease === 'awaited'
-    if (keyspace.id === 0 || this.hasTtlLease(keyspace.id, level)) return false
+    if (this.confirmation !== undefined) return this.confirmation === 'awaited'
+    if (keyspace.id === 0 || this.hasTtlConfirmation(keyspace.id, level)) return false
     if (!spec.flags.includes('write') && spec.isTransaction !== true) return false
     const end = (outcome: 'granted' | CassioError) => {
-      this.lease = outcome
+      this.confirmation = outcome
       this.serve()
     }
     const { node, deadlineMs } = this.gateway
-    this.lease = 'awaited'
-    node.ttlLease.wait(keyspace.id, deadlineMs).then(() => end('granted'), end)
+    this.confirmation = 'awaited'
+    node.ttlConfirmation.wait(keyspace.id, deadlineMs).then(() => end('granted'), end)
     return true
   }
 
   /** Call this as each command begins. If the command is refused, returns the error to send. */
   takeRefusal(spec: CommandSpec | undefined): CassioError | undefined {
-    const { lease, isRefused } = this
-    this.lease = undefined
+    const { confirmation, isRefused } = this
+    this.confirmation = undefined
     this.isRefused = false
-    if (typeof lease === 'object') return lease
+    if (typeof confirmation === 'object') return confirmation
     return isRefused && spec !== undefined && mayRefuse(spec)
       ? refusalError('overloaded')
       : undefined

@@ -266,11 +266,11 @@ export class Transaction {
     const parsed = this.queue.filter((_, i) => typeof operations[i] === 'function')
     const known = [...names, ...parsed.flatMap(({ command, args }) => keysOf(command.spec, args))]
     const { node, deadlineMs } = session.gateway
-    const lease = node.ttlLease.waitForKeys(
+    const confirmation = node.ttlConfirmation.waitForKeys(
       parsed.map(({ keyspace }) => keyspace.prefix),
       deadlineMs,
     )
-    if (lease !== undefined) await lease
+    if (confirmation !== undefined) await confirmation
     // A transaction has one consistency level. The first command on keys with a level sets it.
     const level = parsed.find((each) => each.level !== undefined)?.level ?? session.level
     const forwarder = (deadlineMs: number, keys: readonly Buffer[]) =>

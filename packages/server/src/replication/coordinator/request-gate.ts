@@ -2,14 +2,14 @@ import { type Ports, type Timer, tuningOf } from '@cassiopeia/env'
 import { CassioError, ConsistencyLevel, invariant } from '@cassiopeia/protocol'
 import type { Counters } from '../../base/common/counters'
 import type { LoopTime } from '../../base/transport/loop-time'
-import { ConcurrencyLimit } from './concurrency-limit'
+import { AdaptiveLimit } from './adaptive-limit'
 import type { Refusal, Waiter, WaitQueue } from './wait-queue'
 
 /**
  * Admission control: decides when requests of clients begin, so that an overloaded node spends no
  * work on requests that would fail in the end.
  *
- * 1. A request begins immediately while fewer than `ConcurrencyLimit` are in progress.
+ * 1. A request begins immediately while fewer than `AdaptiveLimit` are in progress.
  * 2. Otherwise it waits in a line (`WaitQueue`): one for each native connection, one for Redis, one
  *    for HTTP. The lines take turns, so one client's backlog delays another client little.
  * 3. A request whose deadline is too near is refused. A write that began so late might time out
@@ -69,7 +69,7 @@ export interface GatePorts extends Pick<Ports, 'timers' | 'tuning'> {
 export class RequestGate {
   waiting = 0
   waitingBytes = 0
-  private readonly limit: ConcurrencyLimit
+  private readonly limit: AdaptiveLimit
   /** The lines that have waiters, in the order of their turns. */
   private readonly lines = new Set<WaitQueue>()
   /** A clock that runs only while some requests wait and the node is answering others. */
@@ -100,7 +100,7 @@ export class RequestGate {
     private readonly hasStalledPeers: () => boolean,
   ) {
     const resting = tuningOf(ports).threshold('coordinator.resting-limit', RESTING_LIMIT, 1)
-    this.limit = new ConcurrencyLimit(resting)
+    this.limit = new AdaptiveLimit(resting)
   }
 
   /** Whether a request may begin now. If not, call `wait`. */

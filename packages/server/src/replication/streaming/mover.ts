@@ -4,12 +4,12 @@ import type { ClusterView } from '../../cluster/topology/cluster-view'
 import type { RepairService } from '../repair/repair-service'
 import { ClientActivity } from './client-activity'
 import type { MoverPorts } from './mover-ports'
-import { leadsMove, MovingRows } from './moving-rows'
+import { leadsMove, MovingPartitions } from './moving-partitions'
 import { Pace } from './pace'
-import { RowComparer } from './row-comparer'
-import { RowCopier } from './row-copier'
-import { RowOpener } from './row-opener'
-import { RowProver } from './row-prover'
+import { PartitionComparer } from './partition-comparer'
+import { PartitionCopier } from './partition-copier'
+import { PartitionOpener } from './partition-opener'
+import { PartitionProver } from './partition-prover'
 import { type StepResult, WorkLoop } from './work-loop'
 
 /** How many copies run at the same time. Each fetches some partitions from one replica. */
@@ -25,20 +25,20 @@ const LATER_MS = 1_000
  * row names the partition's *holders* (its present replicas), the node that joins or leaves, and
  * the stage of that move. The `Rebalancer` writes the rows.
  *
- * 1. **Empty** (`RowOpener`): a node that joins or has left a partition deletes its data of the
+ * 1. **Empty** (`PartitionOpener`): a node that joins or has left a partition deletes its data of the
  *    partition. Otherwise an old value could come back after the others have purged its tombstone.
- * 2. **Open** (`RowOpener`): a joining node takes over a holder's repair cutoff, the stamp up to
+ * 2. **Open** (`PartitionOpener`): a joining node takes over a holder's repair cutoff, the stamp up to
  *    which writes are refused, and then accepts writes. The cutoff is made durable first, so that
  *    no cell gets in whose tombstone the holders may have purged.
- * 3. **Copy** (`RowCopier`): the node fetches the cells of one holder.
- * 4. **Compare** (`RowComparer`): the node compares itself with the other replicas. After a
+ * 3. **Copy** (`PartitionCopier`): the node fetches the cells of one holder.
+ * 4. **Compare** (`PartitionComparer`): the node compares itself with the other replicas. After a
  *    complete copy, it leaves out the cells that repair has proven. Afterwards a majority of the
  *    future holders has every acknowledged write.
  * 5. **Report**: the node tells the Raft leader that the row is ready for its next stage.
  *
  * A new datacenter does not count for consistency levels yet, so it is filled without step 4.
  * Before the datacenter begins to count, one of its nodes runs a full repair of the partition
- * (`RowProver`), and then does steps 4 and 5.
+ * (`PartitionProver`), and then does steps 4 and 5.
  *
  * Invariants:
  *
@@ -52,7 +52,7 @@ const LATER_MS = 1_000
  * late. Also rejected: sending whole SSTables, because each holds a range of partitions, of which
  * the joining node needs only some.
  *
- * `MovingRows` lists the work, and `Pace` limits how fast it is done. docs/internals/moving.md
+ * `MovingPartitions` lists the work, and `Pace` limits how fast it is done. docs/internals/moving.md
  * shows why no write is lost, and why no deleted value comes back.
  */
 export class Mover {
@@ -61,7 +61,7 @@ export class Mover {
    * report is repeated until the cluster map shows the next stage.
    */
   onReport: (report: MoveReport) => Promise<void> = async () => {}
-  private readonly rows: MovingRows
+  private readonly rows: MovingPartitions
   private readonly pace: Pace
   private readonly loops: readonly WorkLoop[]
   private reportedMs = Number.NEGATIVE_INFINITY
@@ -69,7 +69,7 @@ export class Mover {
   constructor(private readonly ports: MoverPorts) {
     const { local, state, clock, timers, bytesPerSecondMax, operations } = ports
     const isBusy = () => isBusyWith(operations())
-    this.rows = new MovingRows({
+    this.rows = new MovingPartitions({
       closed: local.closed,
       hasJoined: (partition) => state.hasJoined(partition),
       fillVersionOf: (partition) => state.fillVersionOf(partition),
@@ -78,10 +78,10 @@ export class Mover {
     const isIdle = () => activity.isIdle(this.rows.view!.map.members, clock.monotonicMs())
     this.pace = new Pace(bytesPerSecondMax, isBusy, clock, timers, isIdle)
     const wake = (): void => this.wake()
-    const opener = new RowOpener(this.rows, ports, wake)
-    const copier = new RowCopier(this.rows, ports, this.pace, wake)
-    const comparer = new RowComparer(this.rows, ports, this.pace, wake)
-    const prover = new RowProver(this.rows, ports, this.pace, wake)
+    const opener = new PartitionOpener(this.rows, ports, wake)
+    const copier = new PartitionCopier(this.rows, ports, this.pace, wake)
+    const comparer = new PartitionComparer(this.rows, ports, this.pace, wake)
+    const prover = new PartitionProver(this.rows, ports, this.pace, wake)
     this.loops = [
       this.loop('partitions cannot be emptied or opened', opener.step),
       ...Array.from({ length: COPIES_MAX }, () =>

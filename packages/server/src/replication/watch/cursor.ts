@@ -18,11 +18,11 @@ export interface WatchCursor {
   /** Only after decoding: members not in `nodes` are at the start of a journal of this name. */
   readonly unlisted?: string
   /** Lets a feed find out which nodes have left and whether partitions have moved since. */
-  readonly membership?: Membership | undefined
+  readonly membership?: MapCheckpoint | undefined
 }
 
 /** The state of the cluster when a cursor was made. */
-export interface Membership {
+export interface MapCheckpoint {
   /** How many nodes had ever left the cluster, except those whose journals were still needed. */
   readonly departed: number
   /**
@@ -53,10 +53,10 @@ export const UNANSWERED: ChangesCursor = Object.freeze({ journal: '00000000', nu
  *   key     like short with u8 3, for the scope 'key'.
  *   sparse  like short with u8 4, for the scope 'all', and with 4 bytes of a journal's name before
  *           the nodes. Nodes that are at the start of a journal with that name are left out.
- *   dated   like sparse with u8 6, and with the `Membership` after that name: u32 and u32.
+ *   dated   like sparse with u8 6, and with the `MapCheckpoint` after that name: u32 and u32.
  *   counted like dated with u8 5, and an unused byte in place of the epoch. It is never written.
  *
- * The first three forms store their `Membership` where releases up to 0.4.0 overlook it. A long
+ * The first three forms store their `MapCheckpoint` where releases up to 0.4.0 overlook it. A long
  * cursor has [departed, epoch] as a fourth item. A short or key cursor lists its first node twice;
  * the first of these entries has the epoch in place of the journal, and `departed` as its number.
  *

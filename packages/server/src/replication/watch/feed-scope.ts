@@ -8,7 +8,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { ClusterView, Row } from '../../cluster/topology/cluster-view'
 import type { RowHistory } from '../../cluster/topology/map-updates'
-import { EARLY_EPOCH, FIRST_EPOCH, type Membership, type WatchCursor } from './cursor'
+import { EARLY_EPOCH, FIRST_EPOCH, type MapCheckpoint, type WatchCursor } from './cursor'
 import type { KeyFilter } from './filter'
 import { type KnownMap, knownMapIn, knownMapOf, unseenSince } from './unseen-maps'
 import { partitionsOfFilter, WatchedReplicas, type WatchLevel } from './watched-replicas'
@@ -58,7 +58,7 @@ import { partitionsOfFilter, WatchedReplicas, type WatchLevel } from './watched-
  * from that cursor, any partition may have former holders until enough members have shown their
  * journals (`movedAfterEpoch`). The map does not name those holders, so the feed assumes that any
  * member may be one (`hasLostQuorum`). Until the feed has caught up, its cursors keep the
- * `Membership` of the cursor that it resumed from, so that a later feed checks this again.
+ * `MapCheckpoint` of the cursor that it resumed from, so that a later feed checks this again.
  *
  * With datacenters, a feed follows only the datacenters that acknowledge writes at its consistency
  * level (`WatchedReplicas`). That set changes when other datacenters take over the Paxos rounds, or
@@ -122,8 +122,8 @@ export class FeedScope {
     return this.replicas!.isSettled && this.replaced.length === 0 ? 'all' : 'key'
   }
 
-  /** The `Membership` for the feed's cursor. A new feed has none before its first `setView`. */
-  get membership(): Membership | undefined {
+  /** The `MapCheckpoint` for the feed's cursor. A new feed has none before its first `setView`. */
+  get membership(): MapCheckpoint | undefined {
     const { from, view } = this
     if (view === undefined) return from?.membership
     const needed = [knownMapOf(view.map), ...this.undrained.map(({ since }) => since)]

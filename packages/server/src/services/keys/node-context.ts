@@ -18,7 +18,7 @@ import type { ClientBudgets } from './client-budgets'
 import { ClientKeyspace } from './client-keyspace'
 import type { CollectionReader } from './collection-reader'
 import type { KeyService } from './key-service'
-import type { TtlLease } from './ttl-lease'
+import type { TtlConfirmation } from './ttl-confirmation'
 
 /** A scan that a replica has refused for its map is repeated after this time at the latest. */
 export const MAP_WAIT_MS = 100
@@ -39,7 +39,7 @@ export interface NodeContextParts {
   readonly collections: CollectionReader
   readonly membership: Membership
   readonly namedNode: NamedNode
-  readonly ttlLease: TtlLease
+  readonly ttlConfirmation: TtlConfirmation
   readonly watches: Watches
   readonly reports: NodeReports
   readonly machine: Machine | undefined
@@ -79,7 +79,7 @@ export class NodeContext {
   readonly usage: Usage | undefined
   readonly access: AccessControl
   readonly bucket: BucketChunks
-  readonly ttlLease: TtlLease
+  readonly ttlConfirmation: TtlConfirmation
   readonly namedNode: NamedNode
   readonly call: NodeContextParts['call']
   /** Keyspace 0, in which clients begin. Its methods look up the other keyspaces. */
@@ -99,7 +99,7 @@ export class NodeContext {
     this.usage = parts.usage
     this.access = parts.access
     this.bucket = parts.bucket
-    this.ttlLease = parts.ttlLease
+    this.ttlConfirmation = parts.ttlConfirmation
     this.namedNode = parts.namedNode
     this.call = parts.call
     this.keyspace = new ClientKeyspace({

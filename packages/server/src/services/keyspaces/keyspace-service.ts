@@ -17,7 +17,7 @@ import { isMet } from '../../cluster/access/needs/need'
 import { describeKeyspaces, parseKeyspaceEdit } from '../../cluster/members/keyspace-forms'
 import type { MembersService } from '../../cluster/members/members-service'
 import type { Membership } from '../../cluster/topology/membership'
-import type { TtlLease } from '../keys/ttl-lease'
+import type { TtlConfirmation } from '../keys/ttl-confirmation'
 import { BlockKeeper, type BlockKeeperParts } from './block-keeper'
 import { KeyspaceSizes, type KeyspaceSizesParts } from './keyspace-sizes'
 
@@ -30,7 +30,7 @@ export interface KeyspaceServiceParts
   readonly membership: Membership
   readonly members: Pick<MembersService, 'answer'>
   readonly ports: Ports
-  readonly ttlLease: TtlLease
+  readonly ttlConfirmation: TtlConfirmation
 }
 
 /**
@@ -73,7 +73,7 @@ export class KeyspaceService {
     deadlineMs: number,
     login: Login,
   ): Promise<KeyspaceList | KeyspaceAnswer> {
-    const { membership, members, ports, ttlLease } = this.parts
+    const { membership, members, ports, ttlConfirmation } = this.parts
     const given = params as KeyspacesParams | null
     if (given?.action === 'list') return this.list(given.sizes === true, login)
     const attempt = { ...restoreRunOf(params), ...givenIdOf(params) }
@@ -86,7 +86,7 @@ export class KeyspaceService {
     const deciding = members.answer('keyspace-edit', { edit, editId, ...attempt }, '', deadlineMs)
     const decided = await audited(login, `keyspace ${JSON.stringify(edit)}`, deciding)
     const { epoch, keyspace } = decided as Omit<KeyspaceAnswer, 'pending'>
-    const settled = setsTtl && keyspace && ttlLease.settleChange(epoch)
+    const settled = setsTtl && keyspace && ttlConfirmation.settleChange(epoch)
     const [pending] = await Promise.all([this.membersWithout(epoch), settled])
     return { epoch, keyspace, pending }
   }

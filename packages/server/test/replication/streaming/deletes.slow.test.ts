@@ -7,7 +7,7 @@ import { AntiEntropy } from '../../../src/replication/repair/anti-entropy'
 import { RepairState } from '../../../src/replication/repair/repair-state'
 import { readPage } from '../../../src/replication/replica/page-reader'
 import { RepairCutoffs } from '../../../src/replication/replica/repair-cutoffs'
-import { RowCopier } from '../../../src/replication/streaming/row-copier'
+import { PartitionCopier } from '../../../src/replication/streaming/partition-copier'
 import { connectClient, withCluster } from '../../node/support'
 import { contentsOf, partitionOfKey, storeOf } from './contents'
 import { ManualRebalancer } from './manual-rebalancer'
@@ -198,7 +198,7 @@ test('nothing was copied: the comparison brings everything, unless proofs are le
       this.finish(batch)
     },
   })
-  const arrive = () => planting(RowCopier.prototype, 'copy', skipping, copyNothing)
+  const arrive = () => planting(PartitionCopier.prototype, 'copy', skipping, copyNothing)
   expect(await arrive()).toEqual({ onNode: 'old', read: 'old' })
   const learning = ({ value }: PropertyDescriptor) => ({
     value(this: RepairState, partition: number, repairCutoffMs: number) {

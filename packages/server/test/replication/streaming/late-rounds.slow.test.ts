@@ -4,7 +4,7 @@ import { deepTest } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { Membership } from '../../../src/cluster/topology/membership'
 import { type Step, StepKind } from '../../../src/replication/paxos/steps/step'
-import { RowComparer } from '../../../src/replication/streaming/row-comparer'
+import { PartitionComparer } from '../../../src/replication/streaming/partition-comparer'
 import { WatchedReplicas } from '../../../src/replication/watch/watched-replicas'
 import { withCluster } from '../../node/support'
 import { RespClient } from '../../protocols/redis/resp-client'
@@ -46,7 +46,7 @@ class HeldSteps {
 /** Keeps the keys' moves in the stage 'joining'. @returns a function that lets them go on. */
 function holdJoining(keys: readonly string[]): () => void {
   const held = new Set(keys.map(partitionOf))
-  const comparer = RowComparer.prototype as Internal
+  const comparer = PartitionComparer.prototype as Internal
   const { othersOf } = comparer
   jest.spyOn(comparer, 'othersOf').mockImplementation(function (this: unknown, ...all: Internal) {
     return held.has(all[1].partition) ? undefined : othersOf.apply(this, all)

@@ -1,7 +1,7 @@
 /** A replica finishes abandoned Paxos rounds while a removed replica is being replaced. */
 import { CELL_STAMP_AT, keyHash, STAMP_BYTES } from '@cassiopeia/protocol'
 import { deepTest } from '../../../../../test/tiers'
-import { RowComparer } from '../../../src/replication/streaming/row-comparer'
+import { PartitionComparer } from '../../../src/replication/streaming/partition-comparer'
 import { withCluster } from '../../node/support'
 import { RespClient } from '../../protocols/redis/resp-client'
 import { keysOf } from '../coordinator/two-sites'
@@ -17,7 +17,7 @@ afterEach(() => jest.restoreAllMocks())
 /** Keeps the moves of these keys' partitions in the stage `joining`. */
 function holdMoves(keys: readonly string[]): void {
   const held = new Set(keys.map(partitionOf))
-  const comparer = RowComparer.prototype as Internal
+  const comparer = PartitionComparer.prototype as Internal
   const { othersOf } = comparer
   jest.spyOn(comparer, 'othersOf').mockImplementation(function (this: unknown, ...args: Internal) {
     return held.has(args[1].partition) ? undefined : othersOf.apply(this, args)

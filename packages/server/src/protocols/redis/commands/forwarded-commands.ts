@@ -97,9 +97,9 @@ async function execute(
     })
     if (isAllOrNothing && runner.refusal !== undefined) throw declined(runner.refusal.message)
     const answer = { replies, messages: keys.messages.splice(0), changed: [...keys.changedKeys] }
-    const lease = gateway.node.ttlLease.waitForKeys(answer.changed, deadlineMs)
-    lease?.catch(() => {})
-    if (lease !== undefined) throw declined('its default times to live may be out of date')
+    const confirmation = gateway.node.ttlConfirmation.waitForKeys(answer.changed, deadlineMs)
+    confirmation?.catch(() => {})
+    if (confirmation !== undefined) throw declined('its default times to live may be out of date')
     if (lacksChannels) throw declined("a script publishes, and the node's channels are unknown")
     const bytes = sizeOf(answer)
     if (!fits(gateway, bytes, origin)) throw declined(TOO_LARGE)

@@ -174,7 +174,7 @@ export class SchemaService {
     const members = 'keyspace' in edit.statement ? this.parts.keyspaces.load() : undefined
     const [behind] = await Promise.all([
       members?.membersWithout(epoch) ?? this.membersWithout(epoch),
-      setsDefaultTtl(edit) && refusal === undefined && node.ttlLease.settleChange(epoch),
+      setsDefaultTtl(edit) && refusal === undefined && node.ttlConfirmation.settleChange(epoch),
     ])
     if (refusal !== undefined) throw new CqlError(refusal.code, refusal.message, refusal.details)
     if (needsAll && behind.length > 0) {

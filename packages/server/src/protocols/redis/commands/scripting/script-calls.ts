@@ -63,7 +63,7 @@ export function callsOn(
       return caught(error)
     }
     if (keyspace.id !== options.keyspace.id && flags.includes('write')) {
-      requireTtlLease(session, scans, keyspace)
+      requireTtlConfirmation(session, scans, keyspace)
     }
     if (isScan(spec)) {
       if (forwardedBytes(args) > SCAN_BYTES_MAX) throw tooLong(name)
@@ -98,15 +98,15 @@ export function callsOn(
   return Object.assign(call, { isAllowed })
 }
 
-/** A script cannot wait. So it stops as for a scan, and starts again once there is a lease. */
-function requireTtlLease(
+/** A script cannot wait. So it stops as for a scan, and starts again after the confirmation. */
+function requireTtlConfirmation(
   { gateway }: Caller,
   scans: TransactionScans,
   keyspace: ClientKeyspace,
 ): void {
-  const { ttlLease } = gateway.node
-  if (keyspace.id === 0 || ttlLease.allows(keyspace.id)) return
-  const run = () => ttlLease.wait(keyspace.id, gateway.deadlineMs).then(() => OK)
+  const { ttlConfirmation } = gateway.node
+  if (keyspace.id === 0 || ttlConfirmation.allows(keyspace.id)) return
+  const run = () => ttlConfirmation.wait(keyspace.id, gateway.deadlineMs).then(() => OK)
   const call = { spec: { name: 'select', run }, args: [], keyspace, number: 0 }
   if (!scans.has(call)) throw new ScanNeeded(scans, call)
 }

@@ -4,10 +4,10 @@
  *
  * 1. A peer *confirms* this node's defaults by showing that it has no newer ones. Its heartbeats
  *    do that, so a healthy node rarely has to ask.
- * 2. A write needs a *lease*: a quorum of any partition of its keyspace has confirmed the defaults,
- *    at most `TTL_LEASE_MS` before the write arrived. The write needs a quorum anyway.
- * 3. A change is acknowledged when all members have it. Or else `TTL_LEASE_MS` after the reachable
- *    ones have it; the answer then names the others.
+ * 2. A write needs a *confirmation*: a quorum of any partition of its keyspace has confirmed the
+ *    defaults, at most `CONFIRMATION_MS` before the write arrived. The write needs a quorum anyway.
+ * 3. A change is acknowledged when all members have it. Or else `CONFIRMATION_MS` after the
+ *    reachable ones have it; the answer then names the others.
  *
  * A write that arrives after the acknowledgement therefore uses the new defaults: any quorum has a
  * replica that knows the change, and that replica no longer confirms the old ones. This fails only
@@ -38,7 +38,7 @@ import { includesMajority } from '../../cluster/topology/row-levels'
 import { replicaCause } from '../../replication/coordinator/coordination'
 
 /** Spans several heartbeats, and is short enough for a change to wait. */
-const TTL_LEASE_MS = 1_000
+const CONFIRMATION_MS = 1_000
 /** How often waiting writes are checked, and the replicas of another partition are asked. */
 const POLL_MS = 50
 /** A peer that does not answer is asked again after this time. */
@@ -46,7 +46,7 @@ const ANSWER_MS = 2_000
 const NEVER = Number.NEGATIVE_INFINITY
 const { QUORUM } = ConsistencyLevel
 
-interface TtlLeaseParts extends MapParts {
+interface TtlConfirmationParts extends MapParts {
   isStopping(): boolean
   /** The CQL tables in this node's map. It loads the code for tables. */
   tables(): readonly { readonly number: number; readonly defaultTtlSeconds: number }[]
@@ -59,15 +59,15 @@ interface Waiter {
   reject(error: CassioError): void
 }
 
-export class TtlLease {
-  /** When the lease of each keyspace ends, by its id. Only a cache. */
+export class TtlConfirmation {
+  /** When the confirmation of each keyspace ends, by its id. Only a cache. */
   private readonly endsMs = new Map<number, number>()
   /** The waiting writes of each keyspace, in order. Their connections limit how many there are. */
   private readonly waiters = new Map<number, Waiter[]>()
   private readonly asked = new Set<PeerLink>()
 
   constructor(
-    private readonly parts: TtlLeaseParts,
+    private readonly parts: TtlConfirmationParts,
     private readonly ports: Pick<TransportPorts, 'time' | 'timers'>,
   ) {}
 
@@ -121,7 +121,7 @@ export class TtlLease {
     }
     await Promise.all(view.everyone.map(ask))
     if (isEverywhere) return
-    await sleep(timers, Math.max(0, knownMs + TTL_LEASE_MS - time.refresh()))
+    await sleep(timers, Math.max(0, knownMs + CONFIRMATION_MS - time.refresh()))
   }
 
   /** Returns a text that differs between two nodes if any default TTL does. */
@@ -151,7 +151,7 @@ export class TtlLease {
     return quorumOf(row, QUORUM).present.isMet(this.view.liveAmong(row.targets))
   }
 
-  /** Whether there is a lease for a write that arrived at this time. */
+  /** Whether there is a confirmation for a write that arrived at this time. */
   private covers(id: number, arrivedMs: number): boolean {
     return arrivedMs < (this.endsMs.get(id) ?? NEVER) || this.extend(id, arrivedMs)
   }
@@ -159,7 +159,7 @@ export class TtlLease {
   private extend(id: number, arrivedMs: number): boolean {
     const { ownIndex, peers } = this.view
     const endOf = (seat: number) =>
-      TTL_LEASE_MS + (seat === ownIndex ? arrivedMs : (peers[seat]?.confirmedMs ?? NEVER))
+      CONFIRMATION_MS + (seat === ownIndex ? arrivedMs : (peers[seat]?.confirmedMs ?? NEVER))
     const counts = (seat: number) => arrivedMs < endOf(seat)
     const row = this.rowsOf(id).find((each) =>
       quorumOf(each, QUORUM).present.isMet(replicaBits(each.targets, counts)),
@@ -182,7 +182,7 @@ export class TtlLease {
     }
   }
 
-  /** Ends the wait of the writes that have a lease, or cannot get one. */
+  /** Ends the wait of the writes that have a confirmation, or cannot get one. */
   private answer(id: number): void {
     const waiters = this.waiters.get(id) ?? []
     const nowMs = this.ports.time.refresh()

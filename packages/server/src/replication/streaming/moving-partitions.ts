@@ -15,13 +15,13 @@ import { hasSameVersions } from '../../cluster/topology/keyspace-blocks'
  * - `compare`: the node compares its cells with those of the other replicas.
  * - `report`: the node reports that the move is ready for its next stage.
  */
-export type RowWork = 'empty' | 'open' | 'enter' | 'copy' | 'prove' | 'compare' | 'report'
+export type PartitionWork = 'empty' | 'open' | 'enter' | 'copy' | 'prove' | 'compare' | 'report'
 
 /** The work for one version of a row: a partition's entry in the cluster map. */
-export interface RowTask {
+export interface PartitionTask {
   readonly partition: number
   readonly row: Row
-  work: RowWork
+  work: PartitionWork
   /** The task was created when this node started, not by a change of the map. */
   readonly isFromStart: boolean
   failures: number
@@ -42,9 +42,9 @@ export interface LocalPartitions {
 }
 
 /** The rows that need work from this node while replicas move. */
-export class MovingRows {
+export class MovingPartitions {
   view: ClusterView | undefined
-  private readonly tasks = new Map<number, RowTask>()
+  private readonly tasks = new Map<number, PartitionTask>()
 
   constructor(private readonly local: LocalPartitions) {}
 
@@ -111,13 +111,13 @@ export class MovingRows {
   }
 
   /** Whether the task still has to be done. It is obsolete once its row has changed. */
-  isCurrent(task: RowTask): boolean {
+  isCurrent(task: PartitionTask): boolean {
     return this.tasks.get(task.partition) === task
   }
 
   /** Up to `max` tasks whose next step is `work`, sorted by partition. */
-  waiting(work: RowWork, max = Number.POSITIVE_INFINITY): RowTask[] {
-    const found: RowTask[] = []
+  waiting(work: PartitionWork, max = Number.POSITIVE_INFINITY): PartitionTask[] {
+    const found: PartitionTask[] = []
     for (const task of this.tasks.values()) {
       if (task.work !== work) continue
       found.push(task)
@@ -126,7 +126,7 @@ export class MovingRows {
     return found.sort((a, b) => a.partition - b.partition)
   }
 
-  end(task: RowTask): void {
+  end(task: PartitionTask): void {
     if (this.isCurrent(task)) this.tasks.delete(task.partition)
   }
 
@@ -140,7 +140,7 @@ export class MovingRows {
     return [before, now].some((view) => view.rowOf(partition).targets.includes(own))
   }
 
-  private workFor(own: number, partition: number, row: Row): RowWork | undefined {
+  private workFor(own: number, partition: number, row: Row): PartitionWork | undefined {
     const { holders, move } = row
     if (move !== undefined && move.joiner === own) {
       const { local } = this
@@ -173,6 +173,6 @@ export function leadsMove(view: ClusterView, row: Row): boolean {
  * Whether a replica of one of these partitions is down. Then the move must not wait until this node
  * is less busy.
  */
-export function isUrgent(view: ClusterView, tasks: readonly RowTask[]): boolean {
+export function isUrgent(view: ClusterView, tasks: readonly PartitionTask[]): boolean {
   return tasks.some(({ row }) => row.holders.some((seat) => !view.isLive(seat)))
 }

@@ -1,6 +1,6 @@
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import type { MoverPorts } from './mover-ports'
-import { leadsMove, type MovingRows, type RowTask } from './moving-rows'
+import { leadsMove, type MovingPartitions, type PartitionTask } from './moving-partitions'
 import type { Pace } from './pace'
 import type { StepResult } from './work-loop'
 
@@ -13,9 +13,9 @@ const BATCH_MAX = 64
  * `joining` stage reads only later cells. Since the repair is only an optimization, each partition
  * gets one attempt, and is skipped if a replica is down.
  */
-export class RowProver {
+export class PartitionProver {
   constructor(
-    private readonly rows: MovingRows,
+    private readonly rows: MovingPartitions,
     private readonly ports: MoverPorts,
     private readonly pace: Pace,
     private readonly onProven: () => void,
@@ -42,7 +42,7 @@ export class RowProver {
     return 'more'
   }
 
-  private isDue(view: ClusterView, { partition, row }: RowTask): boolean {
+  private isDue(view: ClusterView, { partition, row }: PartitionTask): boolean {
     return this.ports.state.isFullDue(partition) && row.holders.every((seat) => view.isLive(seat))
   }
 }

@@ -1,6 +1,6 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import { chooseSeed } from '../../../../test/seed'
-import { KeyQueue } from '../../src/redis/key-queue'
+import { KeyWorkQueue } from '../../src/redis/key-work-queue'
 
 const SEED = String(chooseSeed())
 const turn = () => new Promise((resolve) => setImmediate(resolve))
@@ -13,7 +13,7 @@ describe('import: queue of changing keys', () => {
     const copy = new Map<string, number>()
     const busy = new Set<string>()
     const faults: string[] = []
-    const work = new KeyQueue(async (key, _, reserve) => {
+    const work = new KeyWorkQueue(async (key, _, reserve) => {
       const name = key.toString()
       if (busy.has(name)) faults.push(`${name} twice`)
       busy.add(name)
@@ -40,7 +40,7 @@ describe('import: queue of changing keys', () => {
 
   test('work that is retried reserves again: it does not wait for its own bytes', async () => {
     const done: string[] = []
-    const work = new KeyQueue(async (key, _, reserve) => {
+    const work = new KeyWorkQueue(async (key, _, reserve) => {
       for (let attempt = 0; attempt < 3; attempt += 1) await reserve(20 * 1024 * 1024)
       done.push(key.toString())
     })
@@ -51,7 +51,7 @@ describe('import: queue of changing keys', () => {
 
   test('an error: rejects all waiters, and no more work starts', async () => {
     let begun = 0
-    const work = new KeyQueue(async () => {
+    const work = new KeyWorkQueue(async () => {
       begun += 1
       await turn()
       throw new Error('no')
@@ -66,7 +66,7 @@ describe('import: queue of changing keys', () => {
 
   test('stop: waiters do not wait for work that has not started', async () => {
     let begun = 0
-    const work = new KeyQueue(async () => {
+    const work = new KeyWorkQueue(async () => {
       begun += 1
       await turn()
     })

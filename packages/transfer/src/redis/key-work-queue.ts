@@ -38,7 +38,7 @@ interface Barrier {
  * twice at the same time. A key that is added while it is being processed is processed again
  * afterwards, so its last state wins.
  */
-export class KeyQueue {
+export class KeyWorkQueue {
   private waiting = new KeyMap<Job>()
   /** Yields the oldest waiting job. Reused, as a new iterator must pass all deleted entries. */
   private queue: Iterator<[string, Job]> = this.waiting.entries()

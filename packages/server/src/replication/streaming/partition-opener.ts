@@ -9,7 +9,7 @@ import type { PeerLink } from '../../base/transport/peer-link'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import type { LocalReplica } from '../replica/local-replica'
 import type { MoverPorts } from './mover-ports'
-import type { MovingRows, RowTask } from './moving-rows'
+import type { MovingPartitions, PartitionTask } from './moving-partitions'
 import type { StepResult } from './work-loop'
 
 /**
@@ -20,9 +20,9 @@ import type { StepResult } from './work-loop'
  * joining node deletes everything first. Then it takes over the repair cutoff of a replica that
  * knows of the move, so that both refuse the same old cells.
  */
-export class RowOpener {
+export class PartitionOpener {
   constructor(
-    private readonly rows: MovingRows,
+    private readonly rows: MovingPartitions,
     private readonly ports: MoverPorts,
     private readonly onOpened: () => void,
   ) {}
@@ -63,13 +63,13 @@ export class RowOpener {
     return 'more'
   }
 
-  private finish(task: RowTask): void {
+  private finish(task: PartitionTask): void {
     if (!this.rows.isCurrent(task)) return
     this.ports.local.closed.delete(task.partition)
     this.rows.end(task)
   }
 
-  private async open(tasks: readonly RowTask[]): Promise<void> {
+  private async open(tasks: readonly PartitionTask[]): Promise<void> {
     const { local, state, logger } = this.ports
     const cutoffs = await this.fetch(tasks)
     for (const [{ partition }, repairCutoffMs] of cutoffs)
@@ -103,12 +103,12 @@ export class RowOpener {
   }
 
   /** Fetches the repair cutoff of each partition from any live holder. */
-  private async fetch(tasks: readonly RowTask[]): Promise<Map<RowTask, number>> {
+  private async fetch(tasks: readonly PartitionTask[]): Promise<Map<PartitionTask, number>> {
     const view = this.rows.view!
-    const cutoffs = new Map<RowTask, number>()
-    const asked = new Map<RowTask, Set<number>>(tasks.map((task) => [task, new Set()]))
+    const cutoffs = new Map<PartitionTask, number>()
+    const asked = new Map<PartitionTask, Set<number>>(tasks.map((task) => [task, new Set()]))
     for (;;) {
-      const shares = new Map<number, RowTask[]>()
+      const shares = new Map<number, PartitionTask[]>()
       for (const task of tasks) {
         if (cutoffs.has(task) || !this.rows.isCurrent(task)) continue
         const tried = asked.get(task)!

@@ -26,7 +26,7 @@ const USED_SHARE = 1 / 4
 /** The weight of the newest answer in the moving averages. */
 const NEWEST_SHARE = 1 / 8
 
-export class ConcurrencyLimit {
+export class AdaptiveLimit {
   value: number
   /** The average time from the beginning of a request to its answer. */
   usualMs = 0

@@ -9,7 +9,7 @@ import type { SessionWatch } from '../repair/session-plan'
 import { comparisonSet } from './comparison-set'
 import { type DamageSurvey, surveyDamage, unfitHolders } from './damage-survey'
 import type { MoverPorts } from './mover-ports'
-import { isUrgent, leadsMove, type MovingRows, type RowTask } from './moving-rows'
+import { isUrgent, leadsMove, type MovingPartitions, type PartitionTask } from './moving-partitions'
 import type { Pace } from './pace'
 import { Refill } from './refill'
 import type { StepResult } from './work-loop'
@@ -47,11 +47,11 @@ interface Absence {
  * Step 4 of `mover.ts`: compares the replicas of moving partitions and copies what differs, before
  * the next replicas count for quorums. `comparisonSet` chooses the participants.
  */
-export class RowComparer {
+export class PartitionComparer {
   private readonly batchMax: number
   private batchSize: number
   /** The tasks of running comparisons. */
-  private readonly taken = new Set<RowTask>()
+  private readonly taken = new Set<PartitionTask>()
   /** Whether to ask all holders about damage: after a failure, and while any has some. */
   private suspectsDamage = false
   private readonly troubledUntilMs = new Map<number, number>()
@@ -59,7 +59,7 @@ export class RowComparer {
   private readonly absences = new Map<number, Absence>()
 
   constructor(
-    private readonly rows: MovingRows,
+    private readonly rows: MovingPartitions,
     private readonly ports: MoverPorts,
     private readonly pace: Pace,
     private readonly onCompared: () => void,
@@ -92,7 +92,7 @@ export class RowComparer {
       view = this.rows.view!
       waiting = waiting.filter((task) => this.rows.isCurrent(task) && task.work === 'compare')
     }
-    const batch = new Map<RowTask, readonly number[]>()
+    const batch = new Map<PartitionTask, readonly number[]>()
     // All rows of a batch use the same method.
     let method: Method | undefined
     // Avoided nodes come last, so that their failures do not hold up the other partitions.
@@ -132,7 +132,7 @@ export class RowComparer {
   /** The other nodes that take part in a comparison; undefined if too few are usable. */
   private othersOf(
     view: ClusterView,
-    { row, partition, copiedFrom }: RowTask,
+    { row, partition, copiedFrom }: PartitionTask,
     usesAvoided: boolean,
     survey: DamageSurvey,
   ): readonly number[] | undefined {
@@ -168,7 +168,7 @@ export class RowComparer {
   /** @returns how many keys were compared. @throws Error if no row was compared successfully. */
   private async compare(
     view: ClusterView,
-    batch: ReadonlyMap<RowTask, readonly number[]>,
+    batch: ReadonlyMap<PartitionTask, readonly number[]>,
     method: Method,
   ): Promise<number> {
     const { own, store, cutoffs, relay } = this.ports
@@ -234,7 +234,7 @@ export class RowComparer {
   /** Returns `SessionPlan.refill`. The partitions of a batch share one survey. */
   private refillOf(
     view: ClusterView,
-    batch: ReadonlyMap<RowTask, readonly number[]>,
+    batch: ReadonlyMap<PartitionTask, readonly number[]>,
   ): (partition: number) => Promise<void> {
     let survey: DamageSurvey | undefined
     return async (partition) => {
@@ -258,7 +258,7 @@ export class RowComparer {
   }
 }
 
-function methodOf(view: ClusterView, task: RowTask, others: readonly number[]): Method {
+function methodOf(view: ClusterView, task: PartitionTask, others: readonly number[]): Method {
   if (isSchemeMove(task.row.move) || others.some((seat) => view.isRemote(seat))) return 'remote'
   const isCopied = task.copiedFrom !== undefined && others.includes(task.copiedFrom)
   return isCopied && featureLevelOf(view.map) >= FeatureLevel.partialRepair ? 'unproven' : 'keys'

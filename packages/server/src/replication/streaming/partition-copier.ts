@@ -14,7 +14,7 @@ import { parsePageAnswer } from '../coordinator/scans/scan-messages'
 import { PAGE_CELLS_MAX } from '../replica/page-reader'
 import { cqlPartitionEnd } from '../replica/whole-rule'
 import type { MoverPorts } from './mover-ports'
-import { isUrgent, type MovingRows, type RowTask } from './moving-rows'
+import { isUrgent, type MovingPartitions, type PartitionTask } from './moving-partitions'
 import type { Pace } from './pace'
 import type { StepResult } from './work-loop'
 
@@ -26,23 +26,23 @@ const NEAR_ATTEMPTS = 3
 
 /**
  * Step 3 of `mover.ts`: fetches the cells of partitions that this node joins. The comparison that
- * follows finds all missing cells, unless `RowTask.copiedFrom` says that the copy is complete. This
+ * follows finds all missing cells, unless `PartitionTask.copiedFrom` says that the copy is complete. This
  * node pulls each page of cells, so no cells of an abandoned copy arrive late.
  *
  * With datacenters (`Row.scheme`) there may be no comparison afterwards, so the copy is never
  * skipped. The copied cells are then made durable before this node reports the copy as done,
  * because every holder must have the cells that repair has proven.
  */
-export class RowCopier {
+export class PartitionCopier {
   /** The tasks of running batches. */
-  private readonly taken = new Set<RowTask>()
+  private readonly taken = new Set<PartitionTask>()
   /** Whether copying is on. It is only a shortcut: the comparison would find the cells too. */
   private readonly isUsed: boolean
   private readonly batchMax: number
   private readonly pageCellsMax: number
 
   constructor(
-    private readonly rows: MovingRows,
+    private readonly rows: MovingPartitions,
     private readonly ports: MoverPorts,
     private readonly pace: Pace,
     private readonly onCopied: () => void,
@@ -64,7 +64,7 @@ export class RowCopier {
     const first = waiting.find((task) => sourceOf(view, task) >= 0)
     if (first === undefined) return 'later'
     const source = sourceOf(view, first)
-    const batch: RowTask[] = []
+    const batch: PartitionTask[] = []
     for (const task of waiting) {
       if (sourceOf(view, task) === source) batch.push(task)
       if (batch.length === this.batchMax) break
@@ -82,12 +82,12 @@ export class RowCopier {
     return 'more'
   }
 
-  private async copy(source: number, batch: readonly RowTask[]): Promise<void> {
+  private async copy(source: number, batch: readonly PartitionTask[]): Promise<void> {
     invariant(source !== this.rows.view!.ownIndex, 'a joiner copies from another node')
     const { calls, clock, store, relay } = this.ports
     let left = batch
     let afterKey: Buffer | undefined
-    const refused = new Map<RowTask, Error>()
+    const refused = new Map<PartitionTask, Error>()
     for (;;) {
       const first = left[0]
       left = left.filter((task) => this.rows.isCurrent(task))
@@ -145,10 +145,10 @@ export class RowCopier {
    * @param refused Collects each task for which a cell could not be written. Other tasks continue.
    */
   private async write(
-    tasks: readonly RowTask[],
+    tasks: readonly PartitionTask[],
     { cells, ends }: PackedPage,
     cutKey: Buffer | undefined,
-    refused: Map<RowTask, Error>,
+    refused: Map<PartitionTask, Error>,
   ): Promise<void> {
     const { applyAll, counters, local } = this.ports
     const byPartition = new Map(tasks.map((task) => [task.partition, task]))
@@ -159,7 +159,7 @@ export class RowCopier {
     // and would only keep out the copied cells.
     local.promises.forget(new Set(copying.map(({ partition }) => partition)))
     const writes: Promise<unknown>[] = []
-    const written: RowTask[] = []
+    const written: PartitionTask[] = []
     const end = cutKey === undefined ? cells.length : startOfPlain(cells, cutKey)
     let from = 0
     for (let at = 0; at < ends.length; at += 8) {
@@ -182,7 +182,7 @@ export class RowCopier {
     })
   }
 
-  private finish(tasks: readonly RowTask[], copiedFrom: number | undefined): void {
+  private finish(tasks: readonly PartitionTask[], copiedFrom: number | undefined): void {
     for (const task of tasks) {
       invariant(task.work === 'copy', 'a partition is copied once')
       task.copiedFrom = copiedFrom
@@ -210,7 +210,7 @@ function startOfPlain(cells: Buffer, key: Buffer): number {
  * all down or have all failed. A lane of this machine comes first, since that needs no network.
  * @returns -1 if no holder is live.
  */
-function sourceOf(view: ClusterView, { partition, row, failures }: RowTask): number {
+function sourceOf(view: ClusterView, { partition, row, failures }: PartitionTask): number {
   const live = row.holders.filter((seat) => view.isLive(seat))
   const sibling = live.find((seat) => view.isOnOwnMachine(seat))
   if (sibling !== undefined && failures === 0) return sibling

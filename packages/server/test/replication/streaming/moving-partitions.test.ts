@@ -1,5 +1,5 @@
 import type { ClusterView } from '../../../src/cluster/topology/cluster-view'
-import { MovingRows } from '../../../src/replication/streaming/moving-rows'
+import { MovingPartitions } from '../../../src/replication/streaming/moving-partitions'
 
 /** A map of one partition, which this node is copying. */
 function viewAt(version: number): ClusterView {
@@ -18,7 +18,11 @@ test.each([
   'moving rows: a node has opened a partition %s: it keeps only the copy of this move',
   (_, fillVersion, versions, work) => {
     const closed = new Set<number>()
-    const rows = new MovingRows({ closed, hasJoined: () => true, fillVersionOf: () => fillVersion })
+    const rows = new MovingPartitions({
+      closed,
+      hasJoined: () => true,
+      fillVersionOf: () => fillVersion,
+    })
     for (const version of versions) rows.update(viewAt(version))
     expect([rows.waiting(work).length, closed.has(0)]).toEqual([1, work === 'open'])
   },
