@@ -155,7 +155,7 @@ class Scenario {
         if (node === this.cluster.nodes.at(-1)) return
         await this.check(this.old)
         await this.expectLevel(this.settings.release.level)
-        await this.expectNoViews()
+        await this.expectHeldBack()
       })
     }
   }
@@ -171,7 +171,7 @@ class Scenario {
       await restartAll(PRESENT, limit)
       await this.check(this.present)
       await this.expectLevel(level)
-      await this.expectNoViews()
+      await this.expectHeldBack()
     })
     await step('all nodes go back to the release', async () => {
       await restartAll(this.release, [])
@@ -281,12 +281,13 @@ class Scenario {
   }
 
   /** The first node runs the present version, and the last one holds the level back. */
-  private async expectNoViews(): Promise<void> {
+  private async expectHeldBack(): Promise<void> {
     const [first, , last] = this.cluster.nodes as NodeProcess[]
-    const words = ['cql', '--contact', first!.address, CREATE_VIEW]
+    const words = ['members', '--contact', first!.address, '--remove-dead-after', '30m']
     const { code, stderr } = await this.present.start(...words).exited
     assert.equal(code, 2)
-    assert.match(stderr, /feature level 8/)
+    // A leader that runs the release does not know the setting.
+    assert.match(stderr, /feature level 9|no field 'removeDeadAfterMs'/)
     const status = await this.present.cassio('status')
     assert.match(status, new RegExp(`held back:(\\n.*)*\\n +${last!.address} `))
   }

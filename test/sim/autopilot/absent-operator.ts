@@ -181,11 +181,11 @@ export class AbsentOperator extends Operator {
     this.after(forMs, () => parts.links.mend(pairs))
   }
 
-  /** A node dies, and all others are paused, as when their host hangs. So the leader stays. */
+  /** A node dies, and all others are paused, as when their host hangs. */
   private async pauseLeader(node: number | undefined, forMs: number): Promise<void> {
     const { lives } = this.parts
     this.stop([node], forMs + 8_000)
-    await this.sleep(1_000)
+    await this.sleep(2_000)
     for (const each of this.healed ? [] : lives.alive) {
       if (lives.pause(each, forMs)) this.after(forMs, () => lives.windowEnded(each))
     }

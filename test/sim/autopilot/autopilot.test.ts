@@ -27,10 +27,10 @@ test.each(FAULT_NAMES)('autopilot: %s, and a node is added: calls end in time', 
   const scene = { fault, harmed: 'minority' } as Scene
   const tuning = { 'autopilot.dead-ms-min': 1_000, 'autopilot.stable-ms': 1_000 }
   await onCluster({ seed, nodes: 4, node: { replicationFactor: 3 }, tuning }, async (cluster) => {
-    const { simulation, contactPoints } = cluster
+    const { simulation } = cluster
     await cluster.members.ask('change', { removeDeadAfterMs: 3_000 })
     const { factor, connect } = CALLERS.sdk
-    const calls = Object.entries(await connect(cluster, contactPoints[0]!))
+    const calls = Object.entries(await connect(cluster))
     const loads = calls.map(([name, call]) => new Load(cluster, name, call, 30))
     await simulation.sleep(GRACE_MS + 3_000)
     await cluster.startNewcomer({ add: true })

@@ -37,9 +37,10 @@ export const AUTOPILOT_BUGS: readonly PlantedBug[] = [
     plant: around(AutopilotCore, 'isSilent', (_, __, machine) => !machine.isAlive),
   },
   {
+    // A leader that wakes usually steps down, or finds all nodes away. Both hide the bug.
+    rig: 'tests',
     name: "autopilot: the leader's pause counts as a node's silence",
-    ...inPlans('pausedLeader', (plan) => hasFewRacks(plan) && plan.faults[0]!.forMs > 6_000),
-    rules: ['careful'],
+    suites: ['packages/server/test/cluster/members/autopilot/autopilot-core'],
     plant: around(AutopilotCore, 'hasLostTrack', () => false),
   },
   {
