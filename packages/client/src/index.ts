@@ -48,6 +48,7 @@ export type {
   Rehearsal,
   Timer,
   Timers,
+  TimeSkips,
   Tls,
   TlsContext,
   TlsFiles,

@@ -5,6 +5,7 @@ import {
   type Network,
   type Random,
   type Timers,
+  type TimeSkips,
   type Tuning,
 } from '@cassiopeia/env'
 import {
@@ -49,6 +50,8 @@ export interface ClientPorts {
    * @returns a function that removes the listener.
    */
   readonly onStandstill?: (listener: (error: Error) => void) => () => void
+  /** Lets locks and leases outlast a simulated cluster's `skip`. */
+  readonly skips?: TimeSkips
 }
 
 /**

@@ -1,5 +1,5 @@
 import { bindContext, type Timer } from '@cassiopeia/env'
-import { type CassioError, editLine, formatDuration } from '@cassiopeia/protocol'
+import { type CassioError, editLine, formatDuration, updateLineEntry } from '@cassiopeia/protocol'
 import type { AtomicCalls } from '../atomic/atomic-calls'
 import { fenceOf } from '../atomic/conditions'
 import { checkCallback, checkNames } from '../call-options'
@@ -133,6 +133,7 @@ export class LineMembership implements Held, Holding {
   private entering: Promise<unknown> | undefined
   private releasing: Promise<void> | undefined
   private isLeavingLater = false
+  private stopListening: (() => void) | undefined
 
   /**
    * @param askedMs When the caller's wait began.
@@ -189,6 +190,7 @@ export class LineMembership implements Held, Holding {
     const { wait } = this
     const enter = async (call: OpenCall): Promise<void> => {
       call.awaitedLock = this.request
+      this.stopListening = this.ports.session.ports.skips?.listen((ms) => this.outlast(ms))
       const waiting = wait.until(
         () => this.advance(entrance),
         (hasFailed) => this.pauseMs(hasFailed),
@@ -203,6 +205,7 @@ export class LineMembership implements Held, Holding {
       }
       // A barrier admits its members by removing their entries.
       if (this.own !== undefined) this.hold()
+      else this.stopListening?.()
     }
     const { calls, isClosed } = this.ports.session
     // A call that is refused never joins.
@@ -356,6 +359,22 @@ export class LineMembership implements Held, Holding {
     return true
   }
 
+  /**
+   * Adds a simulation's skip to this entry's `ttlMs`. After the skip, the first member takes that
+   * time off all entries, which removes those of dead members.
+   */
+  private async outlast(ms: number): Promise<() => Promise<unknown>> {
+    const { id, ttlMs } = this
+    await this.line.read()
+    await this.line.change((line) => line && updateLineEntry(line, id, { ttlMs: ttlMs + ms }))
+    return () =>
+      this.line.change((line) => {
+        if (!line?.entries.some((each) => each.id === id && each.ttlMs > ttlMs)) return line
+        const aged = line.entries.map(({ seen, ...each }) => ({ ...each, ttlMs: each.ttlMs - ms }))
+        return { ...line, entries: aged.filter((each) => each.ttlMs > 0) }
+      })
+  }
+
   private noteBeat(beganMs: number): void {
     this.safeUntilMs = beganMs + this.ttlMs
     this.beatAtMs = beganMs + this.ttlMs / BEATS_PER_TTL
@@ -371,6 +390,7 @@ export class LineMembership implements Held, Holding {
 
   private stopHolding(): void {
     this.isHolding = false
+    this.stopListening?.()
     this.ports.session.listeners.remove('loginEnded', this.onLoginEnded)
     this.timer?.cancel()
     this.lossTimer?.cancel()

@@ -40,20 +40,23 @@ export class LeaseHeartbeats {
   private beatTimer: Timer | undefined
   private lossTimer: Timer | undefined
   private isStopped = false
+  private stopListening: (() => void) | undefined
 
   constructor(
     private readonly ttlMs: number,
-    private readonly ports: Pick<ClientPorts, 'clock' | 'timers'>,
+    private readonly ports: Pick<ClientPorts, 'clock' | 'timers' | 'skips'>,
     private readonly owner: HeartbeatSender,
   ) {}
 
   /** @param sentMs When the call that took the lease was sent. It counts as the first heartbeat. */
   start(sentMs: number): void {
+    this.stopListening = this.ports.skips?.listen(async () => () => this.beat())
     this.extend(sentMs)
   }
 
   stop(): void {
     this.isStopped = true
+    this.stopListening?.()
     this.beatTimer?.cancel()
     this.lossTimer?.cancel()
   }

@@ -54,4 +54,20 @@ export interface Ports {
    * @returns a function that removes the listener.
    */
   readonly onStandstill?: (listener: (error: Error) => void) => () => void
+  /** Only nodes and clients of a simulated cluster have this port. */
+  readonly skips?: TimeSkips
+}
+
+/**
+ * A skip moves all wall clocks ahead, and no monotonic clock. So values expire, but no node misses
+ * a heartbeat. Locks and leases use this port to tell live holders from dead ones.
+ */
+export interface TimeSkips {
+  /** A wall time in the middle of the last skip; 0 before the first. */
+  lastMs(): number
+  /**
+   * Awaits `prepare` before each skip, and the function that it returns afterwards.
+   * @returns a function that removes the listener.
+   */
+  listen(prepare: (ms: number) => Promise<() => Promise<unknown>>): () => void
 }

@@ -69,10 +69,10 @@ export class WorldClock implements ProgramClock {
   ) {}
 
   wallMs(): number {
-    return Math.floor(this.epochMs + this.scheduler.nowMs)
+    return Math.floor(this.epochMs + this.scheduler.nowMs + this.scheduler.skippedMs)
   }
 
   monotonicMs(): number {
-    return this.originMs + this.scheduler.nowMs
+    return this.originMs + this.scheduler.nowMs + this.scheduler.skippedMs
   }
 }

@@ -41,6 +41,11 @@ export class ProgramTimers {
     for (const timer of this.pending) timer.setReal(isReal)
   }
 
+  /** Brings all timers `ms` closer. Those that become overdue fire once, in their order. */
+  skip(ms: number): void {
+    for (const timer of [...this.pending].sort((a, b) => a.timeMs - b.timeMs)) timer.skip(ms)
+  }
+
   /** @returns whether the timer must run by the real clock. */
   add(timer: ProgramTimer): boolean {
     if (this.pending.size === 0) this.onUse(true)
@@ -107,6 +112,17 @@ export class ProgramTimer {
     this.event = timers.scheduler.after(delayMs, 'program', () => this.fire(), { tie: 0 })
     this.setReal(timers.add(this))
     return this
+  }
+
+  /** When it is due in virtual time. Only for a pending timer. */
+  get timeMs(): number {
+    return this.event!.timeMs
+  }
+
+  skip(ms: number): void {
+    const { scheduler } = this.timers
+    scheduler.cancel(this.event!)
+    this.event = scheduler.at(this.timeMs - ms, 'program', () => this.fire(), { tie: 0 })
   }
 
   ref(): this {

@@ -42,6 +42,8 @@ export interface ScheduleOptions {
 /** The queue of all future events, and the virtual time. */
 export class Scheduler {
   nowMs = 0
+  /** How far all wall clocks have jumped ahead of `nowMs`. */
+  skippedMs = 0
   /** How many events have run. */
   eventCount = 0
   /** How many events were scheduled. */

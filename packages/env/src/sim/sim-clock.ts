@@ -34,7 +34,7 @@ export class SimClock implements Clock {
   }
 
   wallMs(): number {
-    return Math.floor(this.wallExactMs())
+    return Math.floor(this.wallExactMs() + this.scheduler.skippedMs)
   }
 
   /** How much virtual time passes while the monotonic clock advances by `delayMs`. */

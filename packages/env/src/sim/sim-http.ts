@@ -109,7 +109,7 @@ export class SimHttp {
     const { origin } = new URL(request.url)
     const handler = this.handlers.get(origin)
     if (handler === undefined) throw systemError('ECONNREFUSED', 'connect', origin)
-    const wallMs = (): number => Math.floor(this.epochMs + scheduler.nowMs)
+    const wallMs = (): number => Math.floor(this.epochMs + scheduler.nowMs + scheduler.skippedMs)
     return handler(request, { from, sleep, wallMs })
   }
 }

@@ -165,6 +165,17 @@ export class Simulation {
     return this.driver.advance(ms)
   }
 
+  /** Moves all wall clocks and the hosted program's timers `ms` ahead. No event runs. */
+  jump(ms: number): void {
+    this.scheduler.skippedMs += ms
+    this.program?.timers.skip(ms)
+  }
+
+  /** The time on a wall clock without skew. */
+  get wallMs(): number {
+    return this.epochMs + this.nowMs + this.scheduler.skippedMs
+  }
+
   /**
    * Runs the world until `work` settles.
    * @returns the result of `work`.

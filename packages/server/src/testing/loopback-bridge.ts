@@ -45,13 +45,11 @@ export class LoopbackBridge {
   }
 
   /**
-   * Lets virtual time jump. The steps pause meanwhile, since the simulation would take their real
+   * Pauses the steps while the test lets time pass, since the simulation would take their real
    * timer for the tested program's, and slow down to real time.
    */
-  skip(ms: number): Promise<void> {
-    const advancing = this.simulation.advance(ms)
+  pauseFor(advancing: Promise<void>): void {
     this.skipping = Promise.allSettled([this.skipping, advancing])
-    return advancing
   }
 
   /** May be called twice. @throws the error of an event that has ended the simulation, if any. */

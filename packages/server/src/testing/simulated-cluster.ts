@@ -17,6 +17,7 @@ import { warnOfNodeOptions } from './cluster-options'
 import { LongLinks } from './long-links'
 import { LoopbackBridge } from './loopback-bridge'
 import { MemberChanges } from './member-changes'
+import { Skipper } from './skipper'
 import { until } from './until'
 
 const PORT = 9000
@@ -37,11 +38,13 @@ export class SimulatedCluster {
   private readonly options: Partial<NodeOptions>
   private readonly sites: NodeSites
   private readonly longLinks: LongLinks
+  private readonly skipper: Skipper
   private bridge: LoopbackBridge | undefined
 
   private constructor(layout: ClusterLayout, world: SimulationOptions, latencyMs: number) {
     hideFields<SimulatedCluster>(this, ['contactPoints', 'fatalErrors'])
     this.simulation = new Simulation(world)
+    this.skipper = new Skipper(this.simulation)
     this.options = layout.options
     this.sites = new NodeSites(layout)
     this.longLinks = new LongLinks(this.simulation, latencyMs)
@@ -124,10 +127,10 @@ export class SimulatedCluster {
   clientPorts(name = 'client', datacenter?: string): Ports {
     if (datacenter !== undefined) this.longLinks.place(name, datacenter)
     const known = this.simulation.processes.find((process) => process.name === name)
-    const { ports } = known ?? this.simulation.process(name)
+    const machine = known ?? this.simulation.process(name)
     const onStandstill = (listener: (error: Error) => void) =>
       this.simulation.onStandstill(() => listener(standstillError()))
-    return { ...ports, onStandstill }
+    return { ...machine.ports, onStandstill, skips: this.skipper.portOf(machine) }
   }
 
   /**
@@ -141,9 +144,18 @@ export class SimulatedCluster {
     return this.bridge.listen(this.contactPoints)
   }
 
-  /** Lets `ms` of virtual time pass. */
+  /** Lets `ms` of virtual time pass, with all the background work of that time. */
   advance(ms: number): Promise<void> {
-    return this.bridge?.skip(ms) ?? this.simulation.advance(ms)
+    return this.withoutSteps(this.simulation.advance(ms))
+  }
+
+  /**
+   * Lets `ms` pass, at a cost that does not grow beyond that of 30 s. Values expire, and so do
+   * the locks and leases of dead holders. Live clients with `clientPorts` keep theirs.
+   * @throws RangeError if `ms` is negative, or more than 1,000 years.
+   */
+  skip(ms: number): Promise<void> {
+    return this.withoutSteps(this.skipper.skip(ms))
   }
 
   /**
@@ -317,6 +329,11 @@ export class SimulatedCluster {
     await this.close()
   }
 
+  private withoutSteps(advancing: Promise<void>): Promise<void> {
+    this.bridge?.pauseFor(advancing)
+    return advancing
+  }
+
   private newMachine(index: number): SimProcess {
     return this.simulation.process(`node-${index}`, { host: `${index + 1}.invalid` })
   }
@@ -335,7 +352,7 @@ export class SimulatedCluster {
       listen: this.contactPoints[index]!,
       ...(index < this.founders.length ? { members: this.founders } : { join: this.founders }),
       dataDirectory: '/data',
-      ports,
+      ports: { ...ports, skips: this.skipper.portOf(this.machine(index)) },
       onFatal: (error) => {
         this.fatalErrors.push(error)
         this.nodes[index] = undefined

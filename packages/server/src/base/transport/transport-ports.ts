@@ -26,6 +26,7 @@ export interface TransportPorts {
   readonly repeatedLines: RepeatedLines
   readonly time: LoopTime
   readonly tuning?: Ports['tuning']
+  readonly skips?: Ports['skips']
   readonly flusher: Flusher
   readonly outputBudget: OutputBudget
   readonly turnClock: TurnClock
@@ -39,7 +40,7 @@ export interface TransportPorts {
 
 /** @param answerBytesMax The most bytes of answers that may wait for slow clients. */
 export function transportPorts(
-  { network, timers, random, logger, tuning }: Ports,
+  { network, timers, random, logger, tuning, skips }: Ports,
   { time, turnClock, flusher }: Pick<TransportPorts, 'time' | 'turnClock' | 'flusher'>,
   answerBytesMax: number,
   tls?: NodeTls,
@@ -54,6 +55,7 @@ export function transportPorts(
     repeatedLines: new RepeatedLines(logger, timers),
     time,
     tuning,
+    skips,
     flusher,
     outputBudget: new OutputBudget(answerBytesMax, timers),
     turnClock,

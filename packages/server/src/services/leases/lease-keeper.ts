@@ -1,10 +1,11 @@
-import type { Logger, Random, RepeatedLines, Timer, Timers } from '@cassiopeia/env'
+import type { Logger, Random, RepeatedLines, Timer, Timers, TimeSkips } from '@cassiopeia/env'
 import { ConcurrencyLimit } from '@cassiopeia/env'
 import {
   LEASE_CALL_MS_MAX,
   type LeaseRecord,
   type Moment,
   type StampText,
+  stampMs,
 } from '@cassiopeia/protocol'
 import type { KeyState } from '../../replication/paxos/operations/advance'
 import type { KeySweeper } from './key-sweeper'
@@ -18,6 +19,7 @@ export interface LeaseKeeperPorts {
   readonly random: Random
   readonly logger: Logger
   readonly repeatedLines: RepeatedLines
+  readonly skips?: TimeSkips | undefined
 }
 
 /** A session: one period in which a lease is held. Its keys are read only when needed. */
@@ -256,6 +258,7 @@ export class LeaseKeeper {
     if (liveness === undefined || this.closed) return 0
     const isProbe = liveness.isOverdue && this.isLeader
     const beganMs = store.nowMs()
+    const skipMs = this.ports.skips?.lastMs()
     let stamp: StampText
     try {
       // Also read the record: a holder's heartbeat fails if the record's partition is down.
@@ -268,6 +271,12 @@ export class LeaseKeeper {
     } catch (error) {
       expiry.onFailedRead(liveness, store.nowMs())
       throw error
+    }
+    if (skipMs) {
+      // Live holders have sent a heartbeat since the skip. For the others, the skipped time counts.
+      const beatMs = stampMs(Buffer.from(stamp || fence, 'hex'), 0)
+      const sinceMs = store.nowMs() - (store.wallMs() - beatMs)
+      if (beatMs < skipMs) liveness.sinceMs = sinceMs
     }
     const isOver = expiry.onRead(liveness, stamp, beganMs, store.nowMs())
     if (isOver && !this.isLeader) {

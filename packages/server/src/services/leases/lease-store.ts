@@ -96,6 +96,10 @@ export class LeaseStore {
     return this.node.transport.time.refresh()
   }
 
+  wallMs(): number {
+    return this.node.wallMs()
+  }
+
   async read(name: string, deadlineMs: number): Promise<LeaseRecord> {
     return decodeLeaseRecord(
       (await this.serial.read(this.recordKey(name), deadlineMs)).value?.bytes,

@@ -1,0 +1,61 @@
+import type { SimProcess, Simulation, TimeSkips } from '@cassiopeia/env'
+
+/** A span up to this length is simulated in full. */
+const SIMULATED_MS_MAX = 30_000
+/** How long to wait for clients before and after the jump. One that is cut off never answers. */
+const CLIENTS_MS_MAX = 2_500
+/** The simulated part of a longer span: enough to end silent leases and delete their keys. */
+const SETTLE_MS = 12_000
+/** 1,000 years, which stamps can hold. */
+const SKIP_MS_MAX = 1_000 * 365 * 86_400_000
+
+type Listener = Parameters<TimeSkips['listen']>[0]
+
+/**
+ * Lets a long time pass by a jump of all wall clocks:
+ *
+ * 1. Live members of locks extend their entries by the length of the jump.
+ * 2. The clocks jump.
+ * 3. The members undo step 1, and live holders of leases send a heartbeat.
+ * 4. The rest of the time is simulated. Leases without that heartbeat end in it.
+ *
+ * Rejected: a jump of the monotonic clocks. Every timeout would fire, and every holder would lose.
+ */
+export class Skipper {
+  private readonly listeners = new Map<Listener, SimProcess['life']>()
+  private lastMs = 0
+
+  constructor(private readonly simulation: Simulation) {}
+
+  portOf({ life }: SimProcess): TimeSkips {
+    return {
+      lastMs: () => this.lastMs,
+      listen: (listener) => {
+        this.listeners.set(listener, life)
+        return () => this.listeners.delete(listener)
+      },
+    }
+  }
+
+  async skip(ms: number): Promise<void> {
+    if (!(ms >= 0 && ms <= SKIP_MS_MAX)) {
+      throw new RangeError(`skip takes from 0 to ${SKIP_MS_MAX} ms, not ${ms}`)
+    }
+    const { simulation } = this
+    if (ms <= SIMULATED_MS_MAX) return simulation.advance(ms)
+    const jumpMs = Math.floor(ms) - SETTLE_MS
+    const endMs = simulation.nowMs + ms - jumpMs
+    const awaitClients = (work: Promise<unknown>[]) =>
+      Promise.race([Promise.allSettled(work), simulation.sleep(CLIENTS_MS_MAX)])
+    await simulation.run(async () => {
+      const live = [...this.listeners].filter(([, life]) => life.alive && !life.paused)
+      const prepared = live.map(([prepare]) => prepare(jumpMs))
+      await awaitClients(prepared)
+      simulation.jump(jumpMs)
+      const middleMs = simulation.wallMs - jumpMs / 2
+      await awaitClients(prepared.map((each) => each.then((finish) => finish())))
+      this.lastMs = middleMs
+      await simulation.sleep(endMs - simulation.nowMs)
+    })
+  }
+}
