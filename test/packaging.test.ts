@@ -1,0 +1,109 @@
+/** Keeps compose.yaml and the workflows in step with the program, without Docker or GitHub. */
+import { execFile, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { parse } from 'yaml'
+import { CASSIO, ROOT } from './integration/processes'
+import { testOnUnix } from './needs'
+
+interface Service {
+  readonly command: string[]
+  readonly environment: Record<string, string>
+  readonly healthcheck: { readonly test: string[] }
+  readonly network_mode: string
+  readonly volumes: string[]
+}
+
+interface Job {
+  readonly uses?: string
+  readonly steps?: { readonly run?: string }[]
+}
+
+const run = promisify(execFile)
+const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8')
+const compose = parse(read('compose.yaml'), { merge: true })
+const dockerfile = read('packaging/Dockerfile')
+const { version } = JSON.parse(read('packages/cli/package.json'))
+
+/** Returns the settings that a service's command has in the image, as the node reads them. */
+async function settingsOf({ command, environment }: Service): Promise<Record<string, unknown>> {
+  const ofImage = [...dockerfile.matchAll(/(CASSIO_\w+)=(\S+)/g)].map((match) => match.slice(1))
+  const env = { ...Object.fromEntries(ofImage), ...environment }
+  const args = [CASSIO, ...command, '--check-config', '--json']
+  const { stdout, stderr } = await run(process.execPath, args, { env })
+  // A misspelt variable causes only a note.
+  expect(stderr).toBe('')
+  const settings: { name: string; value: unknown }[] = JSON.parse(stdout).settings
+  return Object.fromEntries(settings.map(({ name, value }) => [name, value]))
+}
+
+test.each([1, 2, 3])(
+  'compose: node%d: the host reaches the address that it advertises',
+  async (n) => {
+    const service: Service = compose.services[`node${n}`]
+    const port = 8999 + n
+    expect(await settingsOf(service)).toMatchObject({
+      listen: `0.0.0.0:${port}`,
+      advertise: `127.0.0.1:${port}`,
+      members: ['127.0.0.1:9000', '127.0.0.1:9001', '127.0.0.1:9002'],
+      data: '/data',
+    })
+    expect(service.network_mode).toBe('service:network')
+    expect(compose.services.network.ports[n - 1]).toBe(`127.0.0.1:${port}:${port}`)
+    expect(service.volumes).toEqual([`node${n}:/data`])
+    expect(service.healthcheck.test).toEqual(['CMD', 'cassio-ready', String(port)])
+  },
+)
+
+test('compose: the image: has the target that is built, and the health check', () => {
+  const { build } = compose.services.network
+  expect(read(build.dockerfile)).toContain(` AS ${build.target}\n`)
+  expect(dockerfile).toContain(' packaging/cassio-ready /usr/bin/cassio-ready\n')
+  expect(read('packaging/Dockerfile.dockerignore')).toContain('\n!packaging/cassio-ready\n')
+})
+
+testOnUnix('bash')('compose: the health check: passes only while /ready answers 200', async () => {
+  let status = 200
+  const server = createServer(({ url }, response) => {
+    response.writeHead(url === '/ready' ? status : 404).end()
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const { port } = server.address() as AddressInfo
+  const check = () => run(join(ROOT, 'packaging', 'cassio-ready'), [String(port)])
+  try {
+    await check()
+    status = 503
+    await expect(check()).rejects.toMatchObject({ code: 1 })
+  } finally {
+    server.close()
+  }
+})
+
+test('workflows: the scripts that they, the release and the image call: exist', () => {
+  const jobs = readdirSync(join(ROOT, '.github', 'workflows')).flatMap((name) =>
+    Object.values<Job>(parse(read(`.github/workflows/${name}`)).jobs),
+  )
+  const steps = jobs.flatMap(({ uses, steps = [] }) => [uses, ...steps.map((step) => step.run)])
+  const { scripts } = JSON.parse(read('package.json'))
+  const text = [...steps, scripts.release, read('scripts/release.sh'), dockerfile].join('\n')
+
+  const names = text.match(/(?<=npm run )[\w:-]+/g)!
+  expect(names).toEqual(expect.arrayContaining(['release', 'pack', 'binary', 'linux-packages']))
+  expect(names.filter((name) => !(name in scripts))).toEqual([])
+
+  const paths = text.match(/(?:\.ci|\.github|packaging|scripts|test)\/[\w./-]+(?=\s|$)/g)!
+  expect(paths).toEqual(expect.arrayContaining(['.ci/run', 'scripts/release.sh']))
+  expect(paths.filter((path) => !existsSync(join(ROOT, path)))).toEqual([])
+})
+
+testOnUnix('bash')('release: the tag: must name the version of the sources', () => {
+  // With --help, it builds nothing.
+  const release = (tag: string) =>
+    spawnSync(join(ROOT, 'scripts', 'release.sh'), ['--tag', tag, '--help'], { encoding: 'utf8' })
+  expect(release(`v${version}`).status).toBe(0)
+  expect(release('v0.0.1')).toMatchObject({ status: 1, stderr: expect.stringContaining(version) })
+})
