@@ -109,12 +109,11 @@ export class RepairSession {
   /** Runs a move's comparison. Even equal partitions must hand over their Paxos promises. */
   private async move(all: readonly Work[]): Promise<void> {
     const { context } = this
-    const { epoch, paged, relays, hasCopy } = context.plan
+    const { epoch, paged, relays } = context.plan
     const promises = new MovedPromises(epoch, context.sizes)
     let works = await this.onAll(all, (peer, mine) => promises.gather(peer, mine))
     if (promises.hasIncomplete) works = await this.refill(works)
-    // The source of the copy may have been refilled. Digests would miss cells that expire soon.
-    if (paged === undefined || (hasCopy && promises.hasIncomplete)) await this.copyByKeys(works)
+    if (paged === undefined) await this.copyByKeys(works)
     else await this.copyByPages(await this.begin(works))
     works = context.unblocked(works)
     await context.askAll(works, (participant, mine) => {
@@ -146,7 +145,13 @@ export class RepairSession {
    * session's start, so it shows at least the cells that the replica had then. For each key, either
    * all replicas hash the same cell, or they list their cells, and the newest is copied.
    */
-  private async copyByPages(works: readonly Work[]): Promise<void> {
+  private async copyByPages(all: readonly Work[]): Promise<void> {
+    // If the copy may lack proven cells, even full digests would miss those that expire soon.
+    const { hasCopy = false } = this.context.plan
+    const doubted = all.filter(({ isFull, provenMs }) => hasCopy && isFull && provenMs > 0)
+    for (const work of doubted) work.provenMs = 0
+    await this.copyByKeys(doubted)
+    const works = all.filter((work) => !doubted.includes(work))
     for (const isFull of [false, true]) {
       const comparison = new PagedComparison(this.context, isFull ? 'full' : 'partial')
       await comparison.compare(works.filter((work) => work.isFull === isFull))

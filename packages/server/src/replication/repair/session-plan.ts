@@ -33,7 +33,7 @@ export interface SessionPlan {
   /**
    * This node joins the partitions, and has copied all cells of one of `others` during the move.
    * That replica had every cell up to the proof, which does not advance during a move. So this node
-   * has them too, and needs no full comparison unless one of `others` doubts its own cells.
+   * has them too. If one of `others` doubts its proven cells, the session compares key by key.
    */
   readonly hasCopy?: boolean
   /** Runs before a move's copy if a participant is incomplete: see `streaming/refill.ts`. */

@@ -10,10 +10,10 @@ const node = { partitionBits: 10, repairLagMs: 100, repairShare: 100, antiEntrop
 afterEach(() => jest.restoreAllMocks())
 
 /** Proves some keys, and copies their partitions to the joiner. The comparison has not begun. */
-async function copyProven(cluster: SimulatedCluster) {
+async function copyProven(cluster: SimulatedCluster, ttl: { ttlMs?: number } = {}) {
   const client = await connectClient(cluster)
   const all = Array.from({ length: 40 }, (_, i) => `key-${i}`)
-  for (const key of all) await cluster.run(client.set(key, 'old', { consistency: 'ALL' }))
+  for (const key of all) await cluster.run(client.set(key, 'old', { consistency: 'ALL', ...ttl }))
   await cluster.advance(1_000)
   await cluster.run(client.repair({ full: true }))
   const rebalancer = new ManualRebalancer(cluster)
@@ -56,9 +56,9 @@ test('moving: the joiner restarts without its copy: the comparison brings the pr
     await finish()
   }))
 
-test('moving: holders doubt their proven cells: the digests cover all cells', () =>
+test('moving: holders doubt their proven cells: even values that expire soon are copied', () =>
   withCluster({ nodes: 4, seed: 1, node }, async (cluster) => {
-    const { partitions, finish } = await copyProven(cluster)
+    const { partitions, finish } = await copyProven(cluster, { ttlMs: 600_000 })
     await cluster.advance(3_000)
     await cluster.run(storeOf(cluster, JOINER).drop(partitions))
     for (const holder of [0, 1, 2]) insideOf(cluster, holder).services.repair.state.doubtProofs()
