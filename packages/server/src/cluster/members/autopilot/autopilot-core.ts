@@ -80,10 +80,9 @@ export class AutopilotCore {
     const machines = machinesIn(map, facts)
     const outage = this.outageOf(machines)
     const { nowMs, term } = facts
-    if (this.hasLostTrack(machines, facts)) {
-      this.deadMs.clear()
-      this.readyMs.clear()
-    }
+    const hasLostTrack = this.hasLostTrack(facts)
+    if (hasLostTrack || mayBeCutOff(machines)) this.deadMs.clear()
+    if (hasLostTrack) this.readyMs.clear()
     const passedMs = outage === undefined ? nowMs - this.last.nowMs : 0
     this.last = { term, nowMs }
     const dead = map.removeDeadAfterMs ? machines.filter((each) => this.isSilent(each)) : []
@@ -97,10 +96,9 @@ export class AutopilotCore {
     return [...this.shares(machines, asking), ...this.removals(map, machines, removable, outage)]
   }
 
-  /** Whether the leader may have missed heartbeats. A cut-off leader finds most machines away. */
-  hasLostTrack(machines: readonly Machine[], { term, nowMs }: AutopilotFacts): boolean {
-    const isCutOff = 2 * machines.filter(isAway).length > machines.length
-    return isCutOff || term !== this.last.term || nowMs - this.last.nowMs > PAUSE_MS
+  /** Whether the leader may have missed heartbeats, because it is new or was paused. */
+  hasLostTrack({ term, nowMs }: AutopilotFacts): boolean {
+    return term !== this.last.term || nowMs - this.last.nowMs > PAUSE_MS
   }
 
   isSilent({ isAlive, isHeard }: Machine): boolean {
@@ -268,6 +266,15 @@ function hasData({ role }: Machine): boolean {
 
 function isAway({ isAlive }: Machine): boolean {
   return !isAlive
+}
+
+/**
+ * A cut-off leader finds most machines away. Those without data do not count, because a container
+ * that keeps crashing leaves a dead member at each start.
+ */
+function mayBeCutOff(machines: readonly Machine[]): boolean {
+  const holders = machines.filter(hasData)
+  return 2 * holders.filter(isAway).length > holders.length
 }
 
 /** The machine with data whose address this one has taken. */

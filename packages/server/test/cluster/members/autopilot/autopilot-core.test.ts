@@ -86,6 +86,18 @@ test.each<[string, string, Period[], unknown[]]>([
   ['a second one follows', 'a d+', [{ s: 8 }, { s: 4, members: 'a d+ e+' }], ['add:d,e in 6']],
   ['a new node restarts', 'a b d+', [{ s: 8 }, { s: 1, down: 'd' }, { s: 3 }], ['add:d in 7']],
   ['another new node is dead', 'a b d+ e+', [{ s: 10, down: 'e', map: OFF }], ['add:d in 0']],
+  [
+    'most members are dead, and have no data',
+    'a b+ c? d? e? f?',
+    [{ s: 60, down: 'c d e f' }],
+    ['add:b in 0', 'remove:c in 0', 'remove:d in 0', 'remove:e in 0', 'remove:f in 0'],
+  ],
+  [
+    'a larger datacenter is away',
+    'a b+ c/west/r d/west/r e/west/r f/west/r',
+    [{ s: 10, down: 'c d e f', map: OFF }],
+    ['add:b in 0'],
+  ],
   ['a lane has not joined', 'a d0+', [{ s: 300 }], [no('add d:1: not all of its lanes')]],
   ['all lanes have joined', 'a d0+ d1+', [{ s: 10 }], ['add:d0 in 0']],
   ['another machine lacks a lane', 'a d0+ e+', [{ s: 20 }], ['add:e in 100', no('add d:1')]],
