@@ -26,6 +26,7 @@ import {
   type MembersRequest,
   machineOf,
 } from '@cassiopeia/protocol'
+import { GoalRows } from '../../topology/goal-rows'
 import { namesFormerMembers } from '../plan/plan-members'
 import { factorIn, replicationsOf } from '../plan/replications'
 import { asMachines, isAwaited, type ObservedMachine, PATIENCE_MS, replacementOf } from './machines'
@@ -150,7 +151,8 @@ export class AutopilotCore {
     machines: readonly Machine[],
     map: ClusterMap,
   ): string | undefined {
-    if (isRestoring(map)) return 'the replicas of a removed node are not restored yet'
+    if (isRestoringWithout(map, machine))
+      return 'the replicas of a removed node are not restored yet'
     const damaged = machines.find(({ isDamaged }) => isDamaged)
     if (damaged !== undefined)
       return `${damaged.address} has damaged data, and may need its replicas`
@@ -282,11 +284,19 @@ function predecessorOf({ address }: Machine, machines: readonly Machine[]): Mach
   return machines.find((each) => each.address === address && each.isSucceeded && hasData(each))
 }
 
-/** Whether some partition still counts a removed node among its replicas. */
-function isRestoring(map: ClusterMap): boolean {
-  const present = new Set(map.members.map(({ id }) => id))
-  for (const { holders } of map.rows.values()) {
-    if (holders.some((seat) => !present.has(map.seats[seat]!))) return true
+/**
+ * Whether some partition still counts a removed node among its replicas. Partitions that are to
+ * move to the `dead` machine do not count: only its removal lets them go elsewhere.
+ */
+function isRestoringWithout(map: ClusterMap, dead: Machine): boolean {
+  const machines = new Map(map.members.map((member) => [member.id, machineOf(member)]))
+  const machineAt = (seat: number) => machines.get(map.seats[seat]!)
+  const isDead = (seat: number) => machineAt(seat) === machineOf(dead)
+  let goal: GoalRows | undefined
+  for (const [partition, { holders }] of map.rows) {
+    if (holders.every((seat) => machineAt(seat) !== undefined)) continue
+    goal ??= new GoalRows(map, map.seats)
+    if (holders.some(isDead) || !goal.rowOf(partition).holders.some(isDead)) return true
   }
   return namesFormerMembers(map)
 }

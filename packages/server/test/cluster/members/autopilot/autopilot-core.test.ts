@@ -50,7 +50,7 @@ function decide(first: string, periods: readonly Period[]): string[] {
         ...members,
         { ...EMPTY.members[0]!, datacenter: 'none', phase: 'joined', address: 'z:1' },
       ],
-      seats: members.map(({ id }) => id),
+      seats: [...members.map(({ id }) => id), ...EMPTY.seats],
       replicationFactor: 3,
       removeDeadAfterMs: LIMIT_S * 1_000,
       ...more.map,
