@@ -5,6 +5,7 @@ import { errorToJson, renderError } from '../output/error'
 import { renderMessage } from '../output/value'
 import { type Io, say } from '../process/io'
 import { HISTORY_LINES_MAX, History, historyPath } from '../shell/history'
+import { addHistorySearch } from '../shell/history-search'
 import type { VerbCall } from '../verbs/verb'
 import { type CqlShell, nameOfLevel, StatementLines } from './cql-shell'
 import { explained } from './open-session'
@@ -19,11 +20,12 @@ const ONE_LINE = /^\s*(use|desc|describe)\s[^;]*\w"?\s*$/i
 export async function runPrompt(shell: CqlShell, call: VerbCall, io: Io): Promise<void> {
   const path = historyPath(io.environment)
   const history = new History(path && `${path}_cql`)
+  const recalled = history.load()
   const readline = createInterface({
     input: io.input,
     output: io.output,
     terminal: true,
-    history: history.load(),
+    history: recalled,
     historySize: HISTORY_LINES_MAX,
     removeHistoryDuplicates: true,
   })
@@ -31,6 +33,7 @@ export async function runPrompt(shell: CqlShell, call: VerbCall, io: Io): Promis
   let running: AbortController | undefined
   let isClosed = false
   const waiting: string[] = []
+  addHistorySearch(readline, io, recalled, () => running === undefined)
 
   const prompt = (): void => {
     const { keyspace } = shell.session

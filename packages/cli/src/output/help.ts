@@ -9,29 +9,43 @@ export interface HelpEntry {
 /** Help is wrapped at this width even on a wider terminal: long lines are hard to read. */
 const WIDTH_MAX = 100
 
-/** Renders the output of `help`: one entry for each verb (a command such as `get`). Pure. */
-export function renderHelp(
-  groups: Readonly<Record<string, readonly Verb[]>>,
-  builtins: readonly HelpEntry[],
-  { width }: Style,
-): string {
-  const entryOf = (verb: Verb) => {
-    const operands = usageOf(verb).replace(/ \[--.*$/, '')
-    return { usage: operands, summary: verb.summary }
-  }
-  const section = (title: string, entries: readonly HelpEntry[]) => {
-    return [`${title}:`, ...renderEntries(entries, width), '']
-  }
+/** A page of `help TOPIC`. */
+export interface HelpTopic {
+  readonly name: string
+  readonly entries: readonly (HelpEntry & { readonly name: string })[]
+  readonly notes?: string
+}
+
+/** Returns a verb's line in a list: its operands, without the options. Pure. */
+export function helpEntryOf(verb: Verb): HelpTopic['entries'][number] {
+  return { name: verb.name, usage: usageOf(verb).replace(/ \[--.*$/, ''), summary: verb.summary }
+}
+
+/** Renders `help`: the first three verbs, then the names by topic. It fits 80 by 24. Pure. */
+export function renderHelp(topics: readonly HelpTopic[], { width }: Style): string {
+  const names = topics.map(({ name, entries }) => ({
+    usage: name,
+    summary: entries.map((entry) => entry.name).join(' '),
+  }))
   return [
-    ...Object.entries(groups).flatMap(([title, verbs]) => section(title, verbs.map(entryOf))),
-    ...section('The shell', builtins),
+    ...renderEntries(topics[0]!.entries.slice(0, 3), width),
+    '',
+    'Topics and their verbs:',
+    ...renderEntries(names, width),
+    '',
     ...wrap(HINTS, Math.min(width, WIDTH_MAX)),
   ].join('\n')
 }
 
 const HINTS =
-  'Type help VERB for details. Quote words with spaces: \'…\' is taken literally, "…" decodes \\n \\" \\\\ \\uNNNN ' +
-  'and \\xNN for a byte. Ctrl-C interrupts a command, Ctrl-D ends the shell.'
+  'Type help VERB or help TOPIC for details, and help all for every topic. ' +
+  'Ctrl-R searches the history, Ctrl-C interrupts a verb, Ctrl-D ends the shell.'
+
+/** The text of `help TOPIC`. Pure. */
+export function renderTopic({ name, entries, notes }: HelpTopic, { width }: Style): string {
+  const more = notes === undefined ? [] : ['', ...wrap(notes, Math.min(width, WIDTH_MAX))]
+  return [`${name}:`, ...renderEntries(entries, width), ...more].join('\n')
+}
 
 /** The description of `cassio VERB --help`: what the verb does, then its notes. Pure. */
 export function describeVerb({ summary, notes }: Verb): string {

@@ -7,7 +7,14 @@ import {
   nearest,
   parseConsistencyLevel,
 } from '@cassiopeia/protocol'
-import { type HelpEntry, renderHelp, renderVerbHelp } from '../output/help'
+import {
+  type HelpEntry,
+  type HelpTopic,
+  helpEntryOf,
+  renderHelp,
+  renderTopic,
+  renderVerbHelp,
+} from '../output/help'
 import type { Style } from '../output/style'
 import { renderText } from '../output/value'
 import { findVerb, VERB_GROUPS, VERBS } from '../verbs'
@@ -89,13 +96,13 @@ export const BUILTINS: readonly Builtin[] = Object.freeze([
   },
   {
     name: 'help',
-    usage: 'help [VERB]',
-    summary: 'list all verbs, or explain one',
-    choices: wordsOfShell,
+    usage: 'help [VERB|TOPIC]',
+    summary: 'list all verbs, or explain a verb or a topic',
+    choices: wordsOfHelp,
     run(session, [name]) {
       const { style } = session
       session.write(
-        `${name === undefined ? renderHelp(VERB_GROUPS, BUILTINS, style) : helpOn(name, style)}\n`,
+        `${name === undefined ? renderHelp(HELP_TOPICS, style) : helpOn(name, style)}\n`,
       )
       return false
     },
@@ -115,6 +122,25 @@ export const BUILTINS: readonly Builtin[] = Object.freeze([
   quit('exit'),
 ])
 
+/** The topics of `help`. A group of verbs is named by the first word of its title. */
+export const HELP_TOPICS: readonly HelpTopic[] = Object.freeze([
+  ...Object.entries(VERB_GROUPS).map(([title, verbs]) => ({
+    name: title.split(' ')[0]!.toLowerCase(),
+    entries: verbs.map(helpEntryOf),
+  })),
+  {
+    name: 'shell',
+    entries: BUILTINS,
+    notes:
+      'Quote words with spaces: \'…\' is taken literally, "…" decodes \\n \\" \\\\ \\uNNNN and ' +
+      '\\xNN for a byte.',
+  },
+])
+
+function wordsOfHelp(): string[] {
+  return [...new Set([...wordsOfShell(), ...HELP_TOPICS.map(({ name }) => name), 'all'])]
+}
+
 /** Returns the names of all verbs and built-in commands. */
 export function wordsOfShell(): string[] {
   return [...new Set([...VERBS, ...BUILTINS].map((each) => each.name))]
@@ -123,17 +149,19 @@ export function wordsOfShell(): string[] {
 function helpOn(name: string, style: Style): string {
   const verb = findVerb(name.toLowerCase())
   const builtin = BUILTINS.find((each) => each.name === name.toLowerCase())
+  const topics = HELP_TOPICS.filter((each) => [each.name, 'all'].includes(name.toLowerCase()))
   const texts = [
+    ...topics.map((topic) => renderTopic(topic, style)),
     ...(builtin === undefined ? [] : [`usage: ${builtin.usage}\n${builtin.summary}`]),
     ...(verb === undefined ? [] : [renderVerbHelp(verb, style)]),
   ]
   if (texts.length > 0) return texts.join('\n\n')
-  throw unknownVerb(name)
+  throw unknownVerb(name, wordsOfHelp())
 }
 
-export function unknownVerb(name: string): Error {
+export function unknownVerb(name: string, known: readonly string[] = wordsOfShell()): Error {
   const foreign = foreignWord(name)
-  const near = nearest(name, wordsOfShell())
+  const near = nearest(name, known)
   const hint = near === undefined ? 'type help for a list of verbs' : `did you mean ${near}?`
   return invalid(
     `unknown verb ${renderText(name)}; ${foreign === undefined ? hint : `cassio has this instead: ${foreign}`}`,

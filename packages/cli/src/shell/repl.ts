@@ -3,6 +3,7 @@ import { DEFAULT_KEYSPACE } from '@cassiopeia/protocol'
 import { type Io, say } from '../process/io'
 import { complete } from './complete'
 import { HISTORY_LINES_MAX, type History } from './history'
+import { addHistorySearch } from './history-search'
 import type { Notices } from './notices'
 import { openQuote } from './parse'
 import type { Session } from './session'
@@ -26,16 +27,18 @@ export class Repl {
     private readonly history: History,
     private readonly notices: Notices,
   ) {
+    const recalled = history.load()
     this.readline = createInterface({
       input: io.input,
       output: io.output,
       terminal: true,
-      history: history.load(),
+      history: recalled,
       historySize: HISTORY_LINES_MAX,
       removeHistoryDuplicates: true,
       completer: (line: string) =>
         complete(line, [DEFAULT_KEYSPACE, ...session.keyspaces.map(({ name }) => name)]),
     })
+    addHistorySearch(this.readline, io, recalled, () => this.running === undefined)
     session.ask = (question, signal) =>
       new Promise((resolve) => this.readline.question(question, { signal }, resolve))
     this.readline.on('line', (line) => this.onLine(line))

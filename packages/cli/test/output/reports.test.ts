@@ -7,14 +7,14 @@ import {
 } from '@cassiopeia/protocol'
 import { errorToJson, renderError } from '../../src/output/error'
 import { renderExplanation } from '../../src/output/explain'
-import { renderHelp, renderVerbHelp, wrap } from '../../src/output/help'
+import { renderHelp, renderTopic, renderVerbHelp, wrap } from '../../src/output/help'
 import { renderStatus } from '../../src/output/status'
 import { ansiStyle, plainStyle, styleFor } from '../../src/output/style'
 import { renderTable } from '../../src/output/table'
 import { renderLocation } from '../../src/output/where'
-import { BUILTINS } from '../../src/shell/builtins'
+import { HELP_TOPICS } from '../../src/shell/builtins'
 import { ShellSyntaxError } from '../../src/shell/parse'
-import { VERB_GROUPS, VERBS } from '../../src/verbs'
+import { VERBS } from '../../src/verbs'
 import { explanation, load, location, member, nodeStatus } from '../samples'
 
 describe('render table', () => {
@@ -87,7 +87,10 @@ describe('render: on a narrow terminal', () => {
 
   test.each([40, 60, 80])('help: no line is longer than %i', (width) => {
     const style = { ...plainStyle, width }
-    expect(lengthOf(renderHelp(VERB_GROUPS, BUILTINS, style))).toBeLessThanOrEqual(width)
+    expect(lengthOf(renderHelp(HELP_TOPICS, style))).toBeLessThanOrEqual(width)
+    for (const topic of HELP_TOPICS)
+      expect(lengthOf(renderTopic(topic, style))).toBeLessThanOrEqual(width)
+    if (width === 80) expect(renderHelp(HELP_TOPICS, style).split('\n').length).toBeLessThan(22)
     for (const verb of VERBS) {
       // Examples are to be copied.
       const [help] = renderVerbHelp(verb, style).split('\nexamples:')

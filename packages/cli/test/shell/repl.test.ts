@@ -91,6 +91,25 @@ describe('repl: on a terminal', () => {
     await person.done
   })
 
+  test.each([
+    ['Enter runs the newest match', '\u0012get\r', 'b'],
+    ['again: an older match', '\u0012get\u0012\r', 'a'],
+    ['no older match: the line stays', '\u0012get\u0012\u0012\r', 'a'],
+    ['Backspace widens the search', '\u0012get ax\u007f\u007f\r', 'b'],
+    ['the match can be edited', '\u0012t a\u0005x\r', 'ax'],
+    ['Ctrl-G restores the typed line', 'get c\u0012t a\u0007\r', 'c'],
+    ['Ctrl-C clears the line', `\u0012t a${CTRL_C}get d\r`, 'd'],
+  ])('Ctrl-R: %s', async (_, keys, key) => {
+    const person = new Person()
+    await person.sees('cassio> ')
+    const reads = jest.spyOn(person.client, 'getEntry')
+    person.type('get a\rget b\rtiming off\r')
+    await person.sees('off\ncassio> ')
+    person.type(`${keys}quit\r`)
+    await person.done
+    expect(reads.mock.calls.map(([name]) => name)).toEqual(['a', 'b', key])
+  })
+
   test('lines pasted together: are run one after the other', async () => {
     const person = new Person()
     person.type('set a 1\rget a\rquit\rget a\r')

@@ -169,10 +169,20 @@ describe('session: the shell’s own words', () => {
   })
 
   test('help: lists all verbs; help VERB shows details', async () => {
-    const { out } = await run('help\nhelp set\nhelp timing\n')
+    const { out } = await run('help\nhelp keys\nhelp set\nhelp timing\n')
+    expect(out).toMatch(/^ {2}set .*\n {2}get .*\n {2}del /)
+    expect((await run('help all\n')).out).toMatch(/^keys:.*\nsecurity:.*\nshell:.*Quote words/s)
     expect(out).toContain('scan [PREFIX]')
     expect(out).toContain('usage: set KEY [VALUE] [--if-absent]')
     expect(out).toContain('usage: timing [on|off]')
+  })
+
+  test('--json after a value that looks like JSON: warns, and the advice works', async () => {
+    const { out, err } = await run(
+      'set a [1] --json\nset b [1] --json --as json\nset c [1] --json --as text\nget a\nget b\n',
+    )
+    expect(JSON.parse(err).warning).toContain('--as json')
+    expect(out).toMatch(/\n"\[1\]"\n\[ ?1 ?\]\n$/)
   })
 
   test('help for an unknown word: suggests a verb', async () => {

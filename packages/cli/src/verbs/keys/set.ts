@@ -52,13 +52,13 @@ export const set: Verb = {
   ],
   examples: [
     'set ryan jiang',
-    'set "user 7" --json \'{"name":"Ada"}\'',
+    'set "user 7" --as json \'{"name":"Ada"}\'',
     'set session:9 open --ttl 30m --consistency ALL',
     'set photo --file portrait.jpg',
   ],
   notes:
-    'A value is text, unless --as is given. With --json directly before it, the value is parsed as ' +
-    'JSON, and the answer is JSON as well. The verb prints OK once the replicas that ' +
+    'A value is text, unless --as is given. --json makes the answer JSON; only directly before ' +
+    'the value does it also imply --as json. The verb prints OK once the replicas that ' +
     '--consistency requires have the value in their commit logs.',
   takesConsistency: true,
   takesKeyspace: true,
@@ -72,24 +72,35 @@ export const set: Verb = {
   },
 }
 
-async function readSetValue({ input, readFile }: VerbCall): Promise<unknown> {
+async function readSetValue(call: VerbCall): Promise<unknown> {
+  const { input, readFile } = call
   const path = input.text('file')
   const given = input.operands[1]
   if ((path === undefined) === (given === undefined)) {
     throw invalid('set needs either a VALUE or --file PATH')
   }
   const type = input.choice('as', VALUE_TYPES) ?? (path === undefined ? undefined : 'bytes')
-  if (path === undefined) return parseOperand(input, 1, type)
+  if (path === undefined) return parseOperand(call, 1, type)
   const bytes = await readFile(path).catch((error: Error) => {
     throw invalid(`--file: ${error.message}`)
   })
   return parseTypedValue(bytes, type)
 }
 
-function parseOperand(input: VerbInput, index: number, type: ValueType | undefined): unknown {
+function parseOperand(
+  { input, note }: VerbCall,
+  index: number,
+  type: ValueType | undefined,
+): unknown {
   const given = input.operands[index]!
-  const isJson = type === undefined && input.isBefore('json', index)
-  return isJson ? parseJsonWord(given) : parseTypedValue(given, type)
+  if (type !== undefined || !input.flag('json')) return parseTypedValue(given, type)
+  if (input.isBefore('json', index)) return parseJsonWord(given)
+  // Existing scripts store text this way, so the value cannot be parsed or refused.
+  if (typeof given === 'string' && /^\s*[[{]/.test(given)) {
+    const warning = 'the value is stored as text: add --as json to parse it, or --as text'
+    note(`warning: ${warning}`, { warning })
+  }
+  return given
 }
 
 export const mset: Verb = {
@@ -110,7 +121,7 @@ export const mset: Verb = {
     const type = input.choice('as', VALUE_TYPES)
     const entries: [TextOrBytes, unknown][] = []
     for (let i = 0; i < input.operands.length; i += 2) {
-      entries.push([input.operands[i]!, parseOperand(input, i + 1, type)])
+      entries.push([input.operands[i]!, parseOperand(call, i + 1, type)])
     }
     const options = writeOptions(call)
     const client = await call.connect()
