@@ -95,6 +95,9 @@ test('logging: tokens, private keys, buckets and wrong options: no credential is
   expectHidden(SECRET, {
     client: new CassioClient({ token: SECRET, tls: { cert: 'c', key: SECRET } }),
     bucket: openBucket('s3://bucket/prefix', nodePortsWithHttp(), { variables }),
+    ofUrl: new CassioClient(url),
+    ofVariables: CassioClient.fromEnv({}, { CASSIO_URL: url }),
+    wrongUrl: await errorOf(() => new CassioClient(`${url}x`)),
     url: await errorOf(() => new CassioClient({ contactPoints: [url] })),
     node: await errorOf(() => startNode({ join: [url], secretsAlso: SECRET } as never)),
   })

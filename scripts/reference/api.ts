@@ -112,8 +112,8 @@ class ApiReader {
     const hidden = ts.ModifierFlags.Private | ts.ModifierFlags.Protected | ts.ModifierFlags.Static
     const byName = new Map<string, ts.Declaration[]>()
     for (const node of nodes) {
-      if ((ts.getCombinedModifierFlags(node) & hidden) !== 0) continue
       const name = node.name?.getText() ?? 'constructor'
+      if ((ts.getCombinedModifierFlags(node) & hidden) !== 0 && name !== 'fromEnv') continue
       byName.set(name, [...(byName.get(name) ?? []), node])
     }
     return [...byName].map(([name, overloads]) => this.memberOf(name, overloads))
@@ -130,7 +130,8 @@ class ApiReader {
       isCall: ts.isFunctionLike(last) && !ts.isAccessor(last),
       signatures: nodes
         .filter((_, i) => !comments[i]!.includes('@deprecated'))
-        .map((each) => this.signatureOf(each)),
+        .map((each) => this.signatureOf(each))
+        .filter((signature, i, all) => all.indexOf(signature) === i),
       doc: parseDoc(comments.reduce((a, b) => (b.length > a.length ? b : a))),
       isDocumented: comments.every((comment) => comment !== ''),
       uses: [...new Set(nodes.flatMap((each) => this.usesOf(each)))],

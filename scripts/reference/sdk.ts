@@ -22,7 +22,7 @@ const SECTIONS: readonly Section[] = [
   {
     title: 'The client',
     file: 'client.md',
-    calls: 'constructor connect disconnect on off withPrefix keyspace',
+    calls: 'constructor fromEnv connect disconnect on off withPrefix keyspace',
     exports: 'ClientEvents parseConsistencyLevel',
   },
   {
@@ -171,7 +171,8 @@ class SdkWriter {
       if (owner !== undefined) blocks.push(owner.doc.text)
       for (const call of owner?.variants[0] ?? [member]) {
         const path = owner === undefined ? name : `${name}.${call.name}`
-        const heading = name === 'constructor' ? 'new CassioClient' : `client.${path}`
+        const holder = name === 'fromEnv' ? 'CassioClient' : 'client'
+        const heading = name === 'constructor' ? 'new CassioClient' : `${holder}.${path}`
         blocks.push(...renderCall(heading, call))
         shown.push(call)
       }

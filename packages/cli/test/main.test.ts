@@ -89,7 +89,7 @@ describe('main: wrong use', () => {
     [['repair', '--partition', '7', 'x'], /--partition must be a whole number from 0 .*"x"/],
     [['repair', '--key', 'a', '\\xZZ', '--escapes'], /\\x/],
     [['repair', '7'], /too many arguments/],
-    [['get', 'a', '--contact', 'nowhere'], /--contact: not an address/],
+    [['get', 'a', '--contact', 'no:where'], /--contact: not an address/],
     [['cluster'], /Usage: cassio cluster/],
     [['cluster', 'start', '--detach', '--shell'], /cannot be used together/],
   ])('%j: exits with 2 and says why on standard error', async (args, message) => {

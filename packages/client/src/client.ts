@@ -1,3 +1,4 @@
+import { processVariables } from '@cassiopeia/env'
 import {
   BoundedMap,
   type ClusterMap,
@@ -67,8 +68,16 @@ export class CassioClient extends KeyValueClient {
   readonly sql: ClientSql
   private loadedCql: ClientCql | undefined
 
+  /** Makes a client from a connection string. The options override it. */
+  constructor(url: string, options?: ClientOptions)
   /**
    * Checks the options. It opens no connection yet.
+   *
+   * A connection string is `HOST:PORT,...` or
+   * `cassio://USER:PASSWORD@HOST:PORT,.../KEYSPACE?NAME=VALUE`, with `cassios://` to require TLS.
+   * The password of the user `default` is the cluster's secret. The parameters are `consistency`,
+   * `timeoutMs`, `datacenter`, `failover`, `servername`, and the files `ca`, `cert` and `key`.
+   * Options override the string.
    * @throws CassioError CASSIO_CONFIG, which names every wrong option.
    * @example
    * import { CassioClient } from '@cassiopeia/client'
@@ -80,7 +89,9 @@ export class CassioClient extends KeyValueClient {
   constructor(options?: ClientOptions)
   /** Makes a client that shares the connections of another client. @internal */
   constructor(core: ClientCore)
-  constructor(source: ClientOptions | ClientCore = {}) {
+  constructor(given: string | ClientOptions | ClientCore = {}, options?: ClientOptions) {
+    const source =
+      typeof given === 'string' ? loadConnectionOptions().optionsOfString(given, options) : given
     const core = source instanceof ClientCore ? source : ClientCore.create(source)
     super(core)
     const { root } = core
@@ -94,6 +105,25 @@ export class CassioClient extends KeyValueClient {
     // Files are always stored through the default keyspace.
     this.files =
       core === root ? new ClientFiles(this, () => core.session) : new CassioClient(root).files
+  }
+
+  /**
+   * Makes a client from the connection string in `CASSIO_URL` or `CASSIO_CONTACT`. The command's
+   * other variables, such as `CASSIO_SECRET_FILE` and `CASSIO_KEYSPACE`, supply what it leaves out.
+   * @param options Override the variables.
+   * @param variables Default: `process.env`.
+   * @throws CassioError CASSIO_CONFIG, also if nothing names a node.
+   * @example
+   * import { CassioClient } from '@cassiopeia/client'
+   *
+   * const client = CassioClient.fromEnv({}, { CASSIO_URL: 'cassio://127.0.0.1:9000' })
+   * await client.disconnect()
+   */
+  static fromEnv(
+    options: ClientOptions = {},
+    variables: Readonly<Record<string, string | undefined>> = processVariables(),
+  ): CassioClient {
+    return new CassioClient(loadConnectionOptions().optionsOfEnvironment(variables, options))
   }
 
   /** CQL tables: statements, and watches of rows. */
@@ -310,6 +340,10 @@ export class CassioClient extends KeyValueClient {
   get control(): Control<CassioClient> {
     return controlOver(this.core, this.files, (core) => new CassioClient(core))
   }
+}
+
+function loadConnectionOptions(): typeof import('./connection-options') {
+  return require('./connection-options')
 }
 
 function loadDiagnostics(): typeof import('./admin/diagnostics') {

@@ -17,6 +17,7 @@
  * The following features are built on top of such calls:
  *
  * - `atomic/` has conditional writes, counters and updates, which a quorum of replicas decides.
+ * - `schemas/` gives the keys of a prefix a type, and checks their values.
  * - `transactions/` changes several keys atomically.
  * - `collections/` has hashes, lists, sets and sorted sets, and `sql/` has tables and queries.
  * - `cql/` has statements on CQL tables, and watches of their rows. It is loaded at its first use.
@@ -255,6 +256,8 @@ export type { Mirror, MirrorEvent } from './mirror/client-mirror'
 export type { MirrorOptions } from './mirror/mirror-options'
 export { type ClientOptions, type ClientPorts, DEFAULT_PORT } from './options'
 export type { PrefixedClient } from './prefixed-client'
+export type { StandardSchema } from './schemas/schema'
+export type { PrefixOptions, TypedClient, TypedTransaction } from './schemas/typed-client'
 export type { ClientSql, SqlBatchOptions, SqlSchemaOptions } from './sql/sql'
 export type { SqlSubscription, SqlSubscriptionEvent } from './sql/sql-subscription'
 export type { Sqlite, SqlOptions, SqlRow, SqlSubscribeOptions, SqlWrite } from './sql/sql-types'

@@ -42,6 +42,7 @@ import type { Lease, LeaseInfo, LeaseListOptions, LeaseOptions } from './leases/
 import type { Mirror } from './mirror/client-mirror'
 import type { MirrorOptions } from './mirror/mirror-options'
 import { PrefixedClient } from './prefixed-client'
+import type { PrefixOptions, TypedClient } from './schemas/typed-client'
 import type { OpenTransaction } from './transactions/transaction'
 import { Watch, type WatchOptions } from './watch/watch'
 
@@ -560,9 +561,20 @@ export abstract class KeyValueClient {
     return new mirrors.Mirror(caller, scanCallerOf(caller), encodeBound(prefix), options)
   }
 
+  // The untyped form stands first for calls, and again last for `ReturnType` and the like.
+  /** Returns a client for the keys that begin with `prefix`. */
+  withPrefix(prefix: Key): PrefixedClient
+  /** With a type, the calls are typed. Values are not checked. */
+  withPrefix<Value>(prefix: Key): TypedClient<Value>
+  /** With a schema, the calls are typed, and a value that does not fit causes CASSIO_INVALID. */
+  withPrefix<Value, Input = Value>(
+    prefix: Key,
+    options: PrefixOptions<Value, Input>,
+  ): TypedClient<Value, Input>
   /**
    * Returns a client for the keys that begin with `prefix`: it adds the prefix to keys that you
    * pass and removes it from keys that it returns. It uses the connections of this client.
+   * With a type or a `schema`, the values of these keys are typed.
    * @throws TypeError for a prefix that is neither text nor bytes; CassioError
    *   CASSIO_KEY_TOO_LARGE.
    * @example
@@ -570,7 +582,13 @@ export abstract class KeyValueClient {
    * await pets.set('5', 'Luna')
    * await client.get('pet:5') // 'Luna'
    */
-  withPrefix(prefix: Key): PrefixedClient {
+  withPrefix(prefix: Key): PrefixedClient
+  withPrefix(prefix: Key, options?: PrefixOptions<unknown>): unknown {
+    // A number is the index that `prefixes.map(client.withPrefix, client)` passes.
+    if (options !== undefined && typeof options !== 'number') {
+      const loaded = require('./schemas/schema-client') as typeof import('./schemas/schema-client')
+      return new loaded.SchemaClient(this, this.core, encodeBound(prefix), options)
+    }
     // The compiler checks here that `PrefixedClient` has every call that concerns keys.
     return new PrefixedClient(this, this.core.leases, prefix) satisfies CallsOnKeys
   }

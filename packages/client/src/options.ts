@@ -246,7 +246,7 @@ export type CallSettings = Omit<
 
 /** @throws CassioError CASSIO_CONFIG, which names every wrong option. */
 export function parseOptions(options: ClientOptions): ClientSettings {
-  // Text or a list was given. It is not quoted, because a URL may contain a password.
+  // A list was given. It is not quoted, because a URL may contain a password.
   if (Object.hasOwn(options, 0)) {
     throw wrongOptions('client', ["expected an object, such as { contactPoints: ['HOST:PORT'] }"])
   }

@@ -28,6 +28,7 @@ import type { ClientLeases, LeaseScope } from './leases/client-leases'
 import type { Lease, LeaseInfo, LeaseListOptions, LeaseOptions } from './leases/lease'
 import type { Mirror } from './mirror/client-mirror'
 import type { MirrorOptions } from './mirror/mirror-options'
+import type { PrefixOptions, TypedClient } from './schemas/typed-client'
 import type { OpenTransaction } from './transactions/transaction'
 import type { Watch, WatchOptions } from './watch/watch'
 
@@ -288,8 +289,18 @@ export class PrefixedClient {
   }
 
   /** Returns a client for the keys that begin with this client's prefix followed by `prefix`. */
-  withPrefix(prefix: Key): PrefixedClient {
-    return this.client.withPrefix(this.whole(prefix))
+  withPrefix(prefix: Key): PrefixedClient
+  /** With a type, the calls are typed. Values are not checked. */
+  withPrefix<Value>(prefix: Key): TypedClient<Value>
+  /** With a schema, the calls are typed, and a value that does not fit causes CASSIO_INVALID. */
+  withPrefix<Value, Input = Value>(
+    prefix: Key,
+    options: PrefixOptions<Value, Input>,
+  ): TypedClient<Value, Input>
+  /** Returns a client for the keys that begin with this client's prefix followed by `prefix`. */
+  withPrefix(prefix: Key): PrefixedClient
+  withPrefix(prefix: Key, options?: PrefixOptions<unknown>): unknown {
+    return this.client.withPrefix(this.whole(prefix), options!)
   }
 
   /** Adds the prefix. An invalid key is left unchanged, so that the wrapped client refuses it. */

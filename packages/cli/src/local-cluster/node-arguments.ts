@@ -79,7 +79,7 @@ function membershipFlags({ ports, replicationFactor, known }: ClusterPlan, port:
 }
 
 /** Environment variables that would give all nodes of a local cluster the same identity. */
-const NOT_INHERITED = Object.freeze(['CASSIO_ADVERTISE', 'CASSIO_CONTACT'])
+const NOT_INHERITED = Object.freeze(['CASSIO_ADVERTISE', 'CASSIO_CONTACT', 'CASSIO_URL'])
 
 /** Returns the nodes' environment. They inherit ours, so CASSIO_SYNC and the like apply. Pure. */
 export function nodeEnvironment(

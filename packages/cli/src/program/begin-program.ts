@@ -4,6 +4,7 @@ import { readLicenses, readVersion } from '../installation'
 import { renderMessage } from '../output/value'
 import { ExitCode } from '../process/exit-codes'
 import type { Io } from '../process/io'
+import { hideLogins } from './hide-logins'
 
 /** Receives the command's exit code. */
 export type Finish = (exitCode: number) => void
@@ -35,7 +36,8 @@ export function beginProgram(args: readonly string[], io: Io): Command {
       .configureOutput({
         writeOut: (text) => io.output.write(text),
         writeErr: (text) => io.errors.write(text),
-        outputError: (text, write) => (asJson ? undefined : write(renderMessage(text))),
+        outputError: (text, write) =>
+          asJson ? undefined : write(renderMessage(hideLogins(text, args))),
         getOutHelpWidth: () => Math.min(io.outputStyle.width, 100),
         getErrHelpWidth: () => Math.min(io.errorStyle.width, 100),
       })

@@ -4,6 +4,7 @@ import { errorToJson, renderError } from '../output/error'
 import { ExitCode } from '../process/exit-codes'
 import { flushed, type Io, outputFailure, processIo, say } from '../process/io'
 import type { Finish } from './begin-program'
+import { hideLogins } from './hide-logins'
 
 /** A program's commands: either all commands of `cassio`, or only `cassio node`. */
 export interface CommandLine {
@@ -63,17 +64,22 @@ function sayUsageError(
   io: Io,
 ): void {
   if (args.includes('--json')) sayError(usageError(error, hint), args, io)
-  else if (hint !== undefined) say(io, `(${hint})`)
+  else if (hint !== undefined) say(io, `(${hideLogins(hint, args)})`)
 }
 
 function sayError(error: unknown, args: readonly string[], io: Io): void {
-  say(io, args.includes('--json') ? errorToJson(error) : renderError(error, io.errorStyle))
-  if (io.environment.CASSIO_DEBUG) say(io, String((error as Error).stack))
+  const text = args.includes('--json') ? errorToJson(error) : renderError(error, io.errorStyle)
+  say(io, hideLogins(text, args))
+  if (io.environment.CASSIO_DEBUG) say(io, hideLogins(String((error as Error).stack), args))
 }
 
 /** Runs this process's command line, then exits, even if sockets or timers are still open. */
 export async function runThisProcess(commandLine: CommandLine): Promise<void> {
   forgetEmptySettings(process.env)
+  // Every user of the machine can read a process's arguments, until the title overwrites them.
+  const typed = ['cassio', ...process.argv.slice(2)].join(' ')
+  const title = hideLogins(typed, process.argv)
+  if (title !== typed) process.title = title
   const exitCode = await runCommandLine(commandLine, process.argv.slice(2), processIo())
   await flushed(process.stderr)
   process.exit(exitCode)

@@ -15,6 +15,7 @@ import { VERB_GROUPS } from '../verbs'
 import { KEYSPACE_OPTION, optionsOf, type Verb } from '../verbs/verb'
 import { beginProgram, type Finish } from './begin-program'
 import { addCert } from './cert-command'
+import { applyConnectionString } from './connection-url'
 import { addNode } from './node-command'
 
 /**
@@ -24,8 +25,11 @@ import { addNode } from './node-command'
  * @param args The arguments that will be parsed. The flags of `node` come from the server's option
  * table, so they are defined only if `args` needs them.
  */
-export function makeProgram(args: readonly string[], io: Io, finish: Finish): Command {
-  const program = beginProgram(args, io)
+export function makeProgram(args: readonly string[], given: Io, finish: Finish): Command {
+  const io = { ...given }
+  const program = beginProgram(args, io).hook('preAction', (_, command) => {
+    io.environment = applyConnectionString(command, given.environment)
+  })
   program
     .option('--man-page', 'print the manual page: cassio --man-page | man -l -')
     .on('option:man-page', () => {
@@ -68,6 +72,7 @@ Exit codes: 0 success; 1 the answer is no (not found, not running); 2 an error, 
 on standard error; 3 a node could not start or continue; 128 + n ended by signal n.
 
 Environment: every flag marked (env: CASSIO_...) can be set there; a flag overrides it.
+CASSIO_URL is cassio://USER:PASSWORD@HOST:PORT,.../KEYSPACE, and overrides the other variables.
 CASSIO_SECRET contains the shared secret; CASSIO_USER and CASSIO_PASSWORD, or CASSIO_TOKEN, log in a
 user instead. NO_COLOR turns colours off. CASSIO_DEBUG=1 adds stack traces to errors. CASSIO_HISTORY
 names the shell's history file, or is off.
@@ -373,7 +378,7 @@ function addConnectOptions(command: Command): void {
       withEnvironment(
         '--contact <HOST:PORT,...>',
         'contact',
-        'nodes to contact first; they name the others (default: the cluster that runs in ' +
+        'nodes to contact first, or a cassio:// URL (default: CASSIO_URL, else the cluster in ' +
           './data or another folder here, else the service on this machine, else 127.0.0.1:9000)',
       ),
     )

@@ -141,6 +141,7 @@ const OTHER_VARIABLES: readonly string[] = Object.freeze(
     'SECRET',
     'CONFIG',
     'CONTACT',
+    'URL',
     'CONSISTENCY',
     'TIMEOUT_MS',
     'HISTORY',

@@ -192,8 +192,7 @@ class ChangeQueue {
         break
       }
       const asked = change.ask(round.next ?? found)
-      const decision =
-        asked instanceof Promise ? await within(this.ports.timers, FUNCTION_WAIT_MS, asked) : asked
+      const decision = asked instanceof Promise ? await this.unlessSlow(change, asked) : asked
       if (asked instanceof Promise) yieldAtMs = clock.monotonicMs() + FUNCTION_WAIT_MS
       if (decision === undefined) {
         round.slow = { change, decision: asked as Promise<Decision> }
@@ -204,6 +203,21 @@ class ChangeQueue {
       if ('next' in decision) round.next = decision.next ?? round.next
     }
     return round
+  }
+
+  /** Resolves to undefined if the change is slow. The time that a schema takes does not count. */
+  private unlessSlow(
+    change: PendingChange,
+    asked: Promise<Decision>,
+  ): Promise<Decision | undefined> {
+    const waited = within(this.ports.timers, FUNCTION_WAIT_MS, asked)
+    const { isChecking } = change.time
+    if (isChecking === undefined) return waited
+    const wasChecking = isChecking()
+    return waited.then((decision) => {
+      const waitsOn = decision === undefined && !change.isOver && (wasChecking || isChecking())
+      return waitsOn ? this.unlessSlow(change, asked) : decision
+    })
   }
 
   private async write(
@@ -269,7 +283,7 @@ class ChangeQueue {
         const asked = known ?? change.ask(basis.found)
         if (hold !== GIVEN_UP && asked instanceof Promise) {
           // The queue is waiting for this change, so a slow function must continue outside it.
-          const isSlow = (await within(this.ports.timers, FUNCTION_WAIT_MS, asked)) === undefined
+          const isSlow = (await this.unlessSlow(change, asked)) === undefined
           if (isSlow) return void this.runAlone(change, basis, asked)
         }
         const decided = await change.awaitDecision(asked)

@@ -7,16 +7,19 @@ export class CallDeadline {
   readonly signal: AbortSignal | undefined
   /** Whether the caller has set a time limit. */
   readonly isGiven: boolean
+  /** For an update with a schema: whether it now awaits the schema, and not its own function. */
+  readonly isChecking: (() => boolean) | undefined
   private readonly timeoutMs: number
   private endMs: number
 
   /** @throws RangeError or TypeError for wrong options. */
   constructor(
     private readonly clock: Clock,
-    options: CallOptions,
+    options: CallOptions & { readonly isChecking?: () => boolean },
     defaultMs: number,
   ) {
     this.isGiven = options.timeoutMs !== undefined
+    this.isChecking = options.isChecking
     this.timeoutMs = timeoutOf(options, defaultMs)
     this.signal = signalOf(options)
     this.endMs = clock.monotonicMs() + this.timeoutMs

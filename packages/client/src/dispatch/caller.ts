@@ -108,7 +108,11 @@ export class Caller {
     }
   }
 
-  write(key: Buffer, cell: Buffer, options: DeleteOptions): Promise<WriteReceipt> {
+  write(
+    key: Buffer,
+    cell: Buffer,
+    options: DeleteOptions & Pick<RoutingOptions, 'hold'>,
+  ): Promise<WriteReceipt> {
     return this.submit<WriteReceipt>({
       body: { type: MessageType.PUT, bytes: cell },
       hash: keyHash(key, 0, key.length),
@@ -117,6 +121,7 @@ export class Caller {
       timeoutMs: timeoutOf(options, this.settings.timeoutMs),
       signal: signalOf(options),
       target: undefined,
+      hold: options.hold,
     })
   }
 

@@ -96,6 +96,9 @@ function addSetting(file: AgentFile, name: string, given: unknown, directory: st
     }
   }
   const [first = ''] = values as string[]
+  if (flag.name === 'contact' && values.join().includes('://')) {
+    throw new Error(`${name}: expected HOST:PORT; a URL belongs in CASSIO_URL`)
+  }
   if (flag.name === 'contact') file.flags[attribute] = values.join(',')
   else if (flag.many) file.flags[attribute] = values
   else if (flag.value === 'PATH') file.flags[attribute] = resolve(directory, first)

@@ -1,0 +1,107 @@
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { CassioClient } from '@cassiopeia/client'
+import { startCluster } from '@cassiopeia/server'
+import { main } from '../../src/main'
+import { fakeIo } from '../fake-io'
+
+const PASSWORD = 'hunter/2@#:?"-made-up'
+const folder = mkdtempSync(join(tmpdir(), 'cassio-url-'))
+const [caFile, secretFile] = [join(folder, 'ca.crt'), join(folder, 'secret')]
+let cluster: Awaited<ReturnType<typeof start>>
+let root: CassioClient
+let host: string
+
+const start = () => startCluster({ nodes: 1, node: { secret: PASSWORD } })
+const urlOf = (user: string, rest = '') => `cassio://${user}:${PASSWORD}@${host}${rest}`
+
+beforeAll(async () => {
+  cluster = await start()
+  host = cluster.contactPoints[0]!
+  root = new CassioClient(urlOf('default', '?timeoutMs=60000'), { connectTimeoutMs: 60_000 })
+  await root.connect()
+  await root.keyspaces.create('shop')
+  const grants = [{ kind: 'write', prefix: '', keyspace: '*' }] as const
+  await root.access.addUser('ann', { password: PASSWORD, grants })
+  await root.set('k', 'plain')
+  await root.keyspace('shop').set('k', 'shop')
+  writeFileSync(caFile, await cluster.ca())
+  writeFileSync(secretFile, `\ufeff${PASSWORD}\r\n`)
+}, 120_000)
+afterAll(async () => {
+  await root.disconnect()
+  await cluster.close()
+  rmSync(folder, { recursive: true })
+})
+
+async function command(args: string[], variables: Record<string, string> = {}): Promise<string> {
+  const io = fakeIo('', { CASSIO_DEBUG: '1', ...variables })
+  await main([...args, '--timeout-ms', '60000'], io)
+  expect(io.out() + io.err()).not.toContain('hunter')
+  return io.out() + io.err()
+}
+
+async function read(variables: Record<string, string>): Promise<unknown> {
+  const client = CassioClient.fromEnv({ timeoutMs: 60_000, connectTimeoutMs: 60_000 }, variables)
+  try {
+    await client.connect()
+    return await client.get('k').catch((error) => error.code)
+  } finally {
+    await client.disconnect()
+  }
+}
+
+test('url: the same variables: the SDK and the command agree', async () => {
+  const asAnn = { CASSIO_USER: 'ann', CASSIO_PASSWORD_FILE: secretFile, CASSIO_TLS_CA: caFile }
+  const cases: [Record<string, string>, string][] = [
+    [{ CASSIO_URL: ` "${urlOf('default', '/shop')}" `, CASSIO_USER: 'nobody' }, 'shop'],
+    [{ CASSIO_URL: urlOf('ann', `?ca=${caFile}`).replace('cassio', 'cassios') }, 'plain'],
+    [{ CASSIO_URL: `cassio://${host}/shop`, CASSIO_SECRET: PASSWORD }, 'shop'],
+    [{ CASSIO_CONTACT: host, ...asAnn }, 'plain'],
+    [{ CASSIO_URL: urlOf('default', '?consistency=THREE') }, 'CASSIO_'],
+  ]
+  for (const [variables, expected] of cases) {
+    expect(await read(variables)).toContain(expected)
+    expect(await command(['get', 'k'], variables)).toContain(expected)
+  }
+  const inFile = { CASSIO_URL: host, CASSIO_SECRET_FILE: secretFile, CASSIO_KEYSPACE: 'shop' }
+  expect(await read({ ...inFile, CASSIO_USER: '' })).toBe('shop')
+}, 120_000)
+
+test('url: flags override it, and --contact overrides CASSIO_URL', async () => {
+  const contact = ['--contact', urlOf('default', '/shop')]
+  expect(await command(['get', 'k', ...contact], { CASSIO_URL: 'wrong://' })).toContain('shop')
+  expect(await command(['get', 'k', '--keyspace', 'default', ...contact])).toContain('plain')
+  expect(await command(['status', '--json', ...contact])).toContain(host)
+})
+
+test('url: mistakes: a clear message without the password', async () => {
+  const url = urlOf('ann')
+  await expect(read({ CASSIO_URL: url })).rejects.toMatchObject({ code: 'CASSIO_UNAUTHORIZED' })
+  await expect(read({})).rejects.toThrow('set CASSIO_URL')
+  expect(() => new CassioClient(`${url}?ca=${folder}/none`)).toThrow('the CA file cannot be read')
+  for (const json of [[], ['--json']]) {
+    expect(await command(['get', 'k', `--contcat=${url}`, ...json])).toContain('unknown option')
+    expect(await command([url, ...json])).toContain('unknown command')
+    expect(await command(['get', 'k', '--contact', `${url}x`, ...json])).toContain('address 1')
+  }
+})
+
+const onLinux = process.platform === 'linux' ? test : test.skip
+
+onLinux('url: in --contact: the process list does not show the password', async () => {
+  const cassio = join(__dirname, '..', '..', 'bin', 'cassio.js')
+  const args = ['shell', '--timeout-ms', '60000', '--contact', urlOf('default')]
+  const child = spawn(process.execPath, [cassio, ...args])
+  const ended = once(child, 'exit')
+  child.stdin.write('get k\n')
+  await once(child.stdout, 'data')
+  const title = readFileSync(`/proc/${child.pid}/cmdline`, 'utf8')
+  child.stdin.end()
+  await ended
+  expect(title).toContain(`cassio://***@${host}`)
+  expect(title).not.toContain('hunter')
+}, 120_000)

@@ -1,0 +1,119 @@
+/** Turns a connection string, or the command's environment variables, into a client's options. */
+
+import { readSettingFile } from '@cassiopeia/env'
+import {
+  CassioError,
+  type ConsistencyLevel,
+  connectionIn,
+  parseConnectionString,
+  ToUtf8,
+  type Variables,
+} from '@cassiopeia/protocol'
+import type { ClientOptions } from './options'
+
+/** The client's `tls` for each value of CASSIO_TLS. */
+const TLS_MODES = Object.freeze({
+  auto: undefined,
+  optional: undefined,
+  required: true,
+  off: false,
+})
+
+/** @throws CassioError CASSIO_CONFIG. */
+export function optionsOfString(text: string, given: ClientOptions = {}): ClientOptions {
+  const variables = parseConnectionString(text, 'the connection string')
+  return merge(optionsOf(variables, variables), given)
+}
+
+/** @throws CassioError CASSIO_CONFIG. */
+export function optionsOfEnvironment(environment: Variables, given: ClientOptions): ClientOptions {
+  const ofUrl = connectionIn(environment)
+  if ((ofUrl ?? given.contactPoints) === undefined) {
+    throw configError('set CASSIO_URL, such as cassio://127.0.0.1:9000, or CASSIO_CONTACT')
+  }
+  const filled = Object.entries(environment).filter(([, value]) => value !== '')
+  return merge(optionsOf({ ...Object.fromEntries(filled), ...ofUrl }, ofUrl ?? {}), given)
+}
+
+/** The program's own options win. Its own login replaces the other login as a whole. */
+function merge(found: ClientOptions, given: ClientOptions): ClientOptions {
+  const { secret, user, password, token, ...rest } = found
+  const hasLogin = (given.secret ?? given.user ?? given.token) !== undefined
+  const defined = Object.entries(given).filter(([, value]) => value !== undefined)
+  const tls = typeof found.tls === 'object' && typeof given.tls === 'object'
+  return {
+    ...(hasLogin ? rest : found),
+    ...Object.fromEntries(defined),
+    ...(tls && { tls: { ...found.tls, ...given.tls } }),
+    ...(given.tls === true && { tls: found.tls || true }),
+  }
+}
+
+function optionsOf(variables: Variables, ofUrl: Variables): ClientOptions {
+  const { CASSIO_TLS: mode = 'auto', CASSIO_TIMEOUT_MS: timeoutMs } = variables
+  if (!Object.hasOwn(TLS_MODES, mode)) {
+    throw configError(`CASSIO_TLS must be one of ${Object.keys(TLS_MODES).join(', ')}`)
+  }
+  const login = loginOf(variables)
+  // In a node's container, the variables beside the secret name the node's own certificate.
+  const tls = tlsOf(login.secret === undefined ? variables : ofUrl)
+  return {
+    contactPoints: variables.CASSIO_CONTACT?.split(','),
+    keyspace: variables.CASSIO_KEYSPACE,
+    consistency: variables.CASSIO_CONSISTENCY as ConsistencyLevel | undefined,
+    timeoutMs: timeoutMs === undefined ? undefined : Number(timeoutMs),
+    datacenter: variables.CASSIO_CLIENT_DATACENTER,
+    failover: variables.CASSIO_FAILOVER?.split(',').map((name) => name.trim()),
+    ...login,
+    tls: tls ?? TLS_MODES[mode as keyof typeof TLS_MODES],
+  }
+}
+
+/** As for the command, a user or token comes before the secret, and a file before its variable. */
+function loginOf(variables: Variables): ClientOptions {
+  const { CASSIO_USER: user, CASSIO_PASSWORD_FILE, CASSIO_TOKEN_FILE } = variables
+  const password = CASSIO_PASSWORD_FILE
+    ? rereading(() => readText(CASSIO_PASSWORD_FILE, 'the password file'))
+    : variables.CASSIO_PASSWORD
+  const token = CASSIO_TOKEN_FILE
+    ? rereading(() => readText(CASSIO_TOKEN_FILE, 'the token file').trim())
+    : variables.CASSIO_TOKEN?.trim()
+  if ((user ?? password ?? token) !== undefined) return { user, password, token }
+  const path = variables.CASSIO_SECRET_FILE
+  return { secret: path ? readText(path, 'the secret file') : variables.CASSIO_SECRET }
+}
+
+function tlsOf(variables: Variables): ClientOptions['tls'] {
+  const { CASSIO_TLS_CA: ca, CASSIO_TLS_CERT: cert, CASSIO_TLS_KEY: key } = variables
+  const servername = variables.CASSIO_TLS_SERVERNAME
+  if ((ca ?? cert ?? key ?? servername) === undefined) return undefined
+  const read = () => ({
+    ca: ca && readText(ca, 'the CA file'),
+    cert: cert && readText(cert, 'the certificate file'),
+    key: key && readText(key, 'the key file'),
+    servername,
+  })
+  return cert && key ? rereading(read) : read()
+}
+
+/** Reads now, so that a wrong path fails at once, and again whenever the client renews its login. */
+function rereading<Value>(read: () => Value): () => Value {
+  const first = [read()]
+  return () => first.pop() ?? read()
+}
+
+/** Reads a file without its byte-order mark and last line end. */
+function readText(path: string, what: string): string {
+  // The next message would quote the private key.
+  if (path.includes('-----BEGIN')) throw configError(`${what} must be a path, not PEM`)
+  try {
+    const bytes = new ToUtf8().push(readSettingFile(path), true)
+    return bytes.toString().replace(/\r?\n$/, '')
+  } catch (error) {
+    throw configError(`${what} cannot be read: ${(error as Error).message}`)
+  }
+}
+
+function configError(message: string): CassioError {
+  return new CassioError('CASSIO_CONFIG', message)
+}

@@ -1,0 +1,244 @@
+/**
+ * The `TypedClient` that has a schema. It wraps a `PrefixedClient`, and checks what passes.
+ *
+ * A write whose check ends at once is passed on in the same turn. A write whose check is async takes
+ * a place among the client's writes of its key first (a `Hold`), and is sent from that place. So no
+ * later call overtakes it, not even one through the parent client.
+ */
+
+import type { CassioError } from '@cassiopeia/protocol'
+import {
+  type CallOptions,
+  checkNames,
+  OptionNames,
+  type ScanOptions,
+  type UpdateOptions,
+  type ValueOptions,
+  type WriteOptions,
+  wantsStored,
+} from '../call-options'
+import type { ClientCore } from '../client-core'
+import type { Entry, WriteReceipt } from '../dispatch/answers'
+import { CallDeadline } from '../dispatch/call-deadline'
+import { abortedError } from '../failures'
+import { runAll } from '../keys/batch'
+import { encodeBound, encodeKey, type Key } from '../keys/keys'
+import { listOf, pairsOf } from '../keys/lists'
+import type { ScanEntry } from '../keys/scan'
+import { type KeyCalls, PrefixedClient } from '../prefixed-client'
+import type { Watch, WatchOptions } from '../watch/watch'
+import { andThen, isPending, type Soon, ValueChecker } from './schema'
+import { type PrefixOptions, type TypedTransaction, VALUELESS_CALLS } from './typed-client'
+
+const PREFIX_OPTIONS: ReadonlySet<string> = new Set(['schema'])
+
+type Pair = readonly [Key, unknown]
+
+export class SchemaClient {
+  private readonly plain: PrefixedClient
+  private readonly checker: ValueChecker
+
+  /** @throws TypeError for wrong options. */
+  constructor(
+    private readonly parent: KeyCalls,
+    private readonly core: ClientCore,
+    private readonly prefix: Buffer,
+    options: PrefixOptions<unknown>,
+  ) {
+    if ('~standard' in Object(options)) throw new TypeError('pass the schema as { schema }')
+    checkNames(options, PREFIX_OPTIONS)
+    this.checker = new ValueChecker(options.schema, prefix)
+    const plain = new PrefixedClient(parent, core.leases, prefix)
+    this.plain = plain
+    for (const name of VALUELESS_CALLS) Object.assign(this, { [name]: plain[name].bind(plain) })
+  }
+
+  async get(key: Key, options?: ValueOptions): Promise<unknown> {
+    return this.checker.read(key, await this.plain.get(key, decoded(options)))
+  }
+
+  async getEntry(key: Key, options?: ValueOptions): Promise<Entry | undefined> {
+    const entry = await this.plain.getEntry(key, decoded(options))
+    return entry && { ...entry, value: await this.checker.read(key, entry.value) }
+  }
+
+  async getMany(keys: Iterable<Key>, options?: ValueOptions): Promise<unknown[]> {
+    const all = listOf(keys)
+    const values = await this.plain.getMany(all, decoded(options))
+    return Promise.all(all.map(async (key, i) => this.checker.read(key, values[i])))
+  }
+
+  async set(key: Key, value: unknown, options?: WriteOptions): Promise<WriteReceipt> {
+    const checked = this.checkAll([[key, value]])
+    if (!isPending(checked)) return this.plain.set(key, checked[0], options)
+    return (await this.setInOrder([key], checked, options))[0]!
+  }
+
+  async setMany(entries: Iterable<Pair>, options?: WriteOptions): Promise<WriteReceipt[]> {
+    const pairs = pairsOf(entries)
+    const keys = pairs.map(([key]) => key)
+    const checked = this.checkAll(pairs)
+    if (isPending(checked)) return this.setInOrder(keys, checked, options)
+    const fitting = keys.map((key, i): Pair => [key, checked[i]])
+    return this.plain.setMany(fitting, options)
+  }
+
+  async update(
+    key: Key,
+    change: (value: unknown) => unknown,
+    options?: UpdateOptions,
+  ): Promise<unknown> {
+    let checks = 0
+    const counted = (result: Soon<unknown>): Soon<unknown> => {
+      if (!isPending(result)) return result
+      checks += 1
+      return Promise.resolve(result).finally(() => checks--)
+    }
+    const write = (next: unknown) =>
+      next === undefined ? undefined : counted(this.checker.write(key, next))
+    const checkedChange = (stored: unknown) =>
+      andThen(counted(this.checker.read(key, stored)), (value) => andThen(change(value), write))
+    const terms = withHidden(options, 'isChecking', () => checks > 0)
+    return this.checker.read(key, await this.plain.update(key, checkedChange, terms))
+  }
+
+  transaction<Result>(
+    body: (transaction: TypedTransaction<unknown>) => Result | Promise<Result>,
+    options?: CallOptions,
+  ): Promise<Result> {
+    return this.plain.transaction(async (plain) => {
+      // Each step follows the last one, which is pending only while an async check runs.
+      let last: Soon<unknown>
+      const inTurn = (step: () => unknown): void => {
+        last = andThen(last, step)
+        if (isPending(last)) last.then(undefined, () => {})
+      }
+      const result = await body({
+        get: async (key) => this.checker.read(key, await andThen(last, () => plain.get(key))),
+        set: (key, given, terms) =>
+          inTurn(() =>
+            andThen(this.checker.write(key, given), (value) => plain.set(key, value, terms)),
+          ),
+        del: (key) => inTurn(() => plain.del(key)),
+        keyspace: (name) => plain.keyspace(name),
+      })
+      await last
+      return result
+    }, options)
+  }
+
+  async *scan(options?: ScanOptions): AsyncGenerator<ScanEntry, void> {
+    for await (const entry of this.plain.scan(decoded(options))) {
+      if (entry.error !== undefined) throw entry.error
+      yield { ...entry, value: await this.checker.read(entry.key, entry.value) }
+    }
+  }
+
+  watch(options?: WatchOptions): Watch {
+    const watch = this.plain.watch(decoded(options))
+    const next = watch.next.bind(watch)
+    watch.next = async () => {
+      const step = await next()
+      if (step.done || step.value.type !== 'set') return step
+      const event = step.value
+      try {
+        return {
+          ...step,
+          value: { ...event, value: await this.checker.read(event.key, event.value) },
+        }
+      } catch (error) {
+        return { ...step, value: { ...event, value: undefined, error: error as CassioError } }
+      }
+    }
+    return watch
+  }
+
+  withPrefix(prefix: Key): SchemaClient {
+    const whole = Buffer.concat([this.prefix, encodeBound(prefix)])
+    return new SchemaClient(this.parent, this.core, whole, { schema: this.checker.schema })
+  }
+
+  /** Returns the values to store. No check that has begun is left with an unhandled rejection. */
+  private checkAll(pairs: readonly Pair[]): Soon<unknown[]> {
+    const values = pairs.map(([key, given]) => {
+      encodeBound(key, 'key')
+      const value = this.checker.write(key, given)
+      if (isPending(value)) value.then(undefined, () => {})
+      return value
+    })
+    if (!values.some(isPending)) return values
+    const all = Promise.all(values)
+    all.catch(() => {})
+    return all
+  }
+
+  /** Takes the keys' places now, and sends each value once all are checked. */
+  private setInOrder(
+    keys: readonly Key[],
+    checked: PromiseLike<unknown[]>,
+    options: WriteOptions = {},
+  ): Promise<WriteReceipt[]> {
+    const { session, atomic, settings, windowSize } = this.core
+    return session.calls.run('write', async () => {
+      checkNames(options, OptionNames.write)
+      const newDeadline = () => new CallDeadline(session.ports.clock, options, settings.timeoutMs)
+      const first = newDeadline()
+      const wholes = keys.map((key) => encodeKey(Buffer.concat([this.prefix, encodeBound(key)])))
+      const holds = wholes.map((key) => atomic.hold(key, undefined))
+      const unreleased = new Set(holds)
+      try {
+        const values = await this.inTime(checked, first)
+        const limits = { window: windowSize, isFull: () => session.isFull }
+        return await runAll([...holds.entries()], limits, async ([i, hold]) => {
+          // As in `client.setMany`, the time of each later write begins with its turn.
+          const time = i === 0 ? first : newDeadline()
+          await this.inTime(hold.granted, time)
+          unreleased.delete(hold)
+          try {
+            const terms = withHidden({ ...options, ...time.request() }, 'hold', hold)
+            return await session.calls.resume(() => this.parent.set(wholes[i]!, values[i], terms))
+          } finally {
+            hold.release()
+          }
+        })
+      } finally {
+        for (const hold of unreleased) void hold.granted.then(hold.release)
+      }
+    })
+  }
+
+  /** @throws CassioError CASSIO_TIMEOUT or CASSIO_ABORTED if `work` has not ended by then. */
+  private inTime<Result>(work: PromiseLike<Result>, time: CallDeadline): Promise<Result> {
+    const { ports, aborts } = this.core.session
+    const { signal } = time
+    if (signal?.aborted) return Promise.reject(abortedError('none', signal))
+    return new Promise((resolve, reject) => {
+      const end = (settle: () => void): void => {
+        timer.cancel()
+        if (signal !== undefined) aborts.remove(signal, abort)
+        settle()
+      }
+      const fail = (error: unknown) => end(() => reject(error))
+      const abort = () => fail(abortedError('none', signal!))
+      const timer = ports.timers.after(Math.max(0, Math.ceil(time.ms)), () => fail(time.error()))
+      if (signal !== undefined) aborts.add(signal, abort)
+      work.then((result) => end(() => resolve(result)), fail)
+    })
+  }
+}
+
+/** Adds an internal option. It is not enumerable, so the check of options' names passes it. */
+function withHidden<Options extends object>(
+  options: Options | undefined,
+  name: 'hold' | 'isChecking',
+  value: unknown,
+): Options {
+  return Object.defineProperty({ ...options } as Options, name, { value })
+}
+
+function decoded<Options extends Pick<ValueOptions, 'valueEncoding'>>(
+  options: Options | undefined,
+): Options | undefined {
+  if (options && wantsStored(options)) throw new TypeError("a schema cannot check 'stored' values")
+  return options
+}

@@ -1,0 +1,77 @@
+import type {
+  CallOptions,
+  ScanOptions,
+  UpdateOptions,
+  ValueOptions,
+  WriteOptions,
+} from '../call-options'
+import type { Entry, WriteReceipt } from '../dispatch/answers'
+import type { Key } from '../keys/keys'
+import type { ScanEntry } from '../keys/scan'
+import type { PrefixedClient } from '../prefixed-client'
+import type { OpenTransaction, TransactionWriteOptions } from '../transactions/transaction'
+import type { Watch, WatchOptions } from '../watch/watch'
+import type { StandardSchema } from './schema'
+
+/** Options of `withPrefix`. */
+export interface PrefixOptions<Value, Input = Value> {
+  /** Checks each value before it is sent, and after it is read. */
+  readonly schema: StandardSchema<Input, Value>
+}
+
+/** The calls that neither take nor return a value. */
+export const VALUELESS_CALLS = [
+  ...(['has', 'ttl', 'touch', 'keys', 'explain', 'where'] as const),
+  ...(['del', 'delMany', 'deletePrefix', 'deleteAll'] as const),
+]
+
+type Decoded<Options> = Omit<Options, 'valueEncoding'>
+type AsBuffers = { readonly keyEncoding: 'buffer' }
+
+/**
+ * A client for keys with one prefix and one type of value, made by `client.withPrefix`. Reads return
+ * a `Value`. Writes take an `Input`, which differs if the schema has defaults or transforms.
+ */
+export interface TypedClient<Value, Input = Value>
+  extends Pick<PrefixedClient, (typeof VALUELESS_CALLS)[number]> {
+  /** Reads a key, like `client.get`. */
+  get(key: Key, options?: Decoded<ValueOptions>): Promise<Value | undefined>
+  /** Reads a value with its stamp and expiry, like `client.getEntry`. */
+  getEntry(key: Key, options?: Decoded<ValueOptions>): Promise<Entry<Value> | undefined>
+  /** Reads many keys, like `client.getMany`. */
+  getMany(keys: Iterable<Key>, options?: Decoded<ValueOptions>): Promise<(Value | undefined)[]>
+  /** Stores a value, like `client.set`. With an async schema, do not change it meanwhile. */
+  set(key: Key, value: Input, options?: WriteOptions): Promise<WriteReceipt>
+  /** Sets many keys, like `client.setMany`. If the schema refuses one value, none is sent. */
+  setMany(entries: Iterable<readonly [Key, Input]>, options?: WriteOptions): Promise<WriteReceipt[]>
+  /** Replaces a value atomically by what `change` returns, like `client.update`. */
+  update(
+    key: Key,
+    change: (value: Value | undefined) => Input | undefined | PromiseLike<Input | undefined>,
+    options?: UpdateOptions,
+  ): Promise<Value | undefined>
+  /** Changes several keys with this prefix atomically, like `client.transaction`. */
+  transaction<Result>(
+    body: (transaction: TypedTransaction<Value, Input>) => Result | Promise<Result>,
+    options?: CallOptions,
+  ): Promise<Result>
+  /** With `keyEncoding: 'buffer'`, the keys are Buffers. */
+  scan(options: Decoded<ScanOptions> & AsBuffers): AsyncGenerator<ScanEntry<Value, Buffer>, void>
+  /** Iterates like `client.scan`. With a schema, it fails at a value that does not fit. */
+  scan(options?: Decoded<ScanOptions>): AsyncGenerator<ScanEntry<Value>, void>
+  /** With `keyEncoding: 'buffer'`, the keys are Buffers. */
+  watch(options: Decoded<WatchOptions> & AsBuffers): Watch<Value, Buffer>
+  /** Follows changes, like `client.watch`. An event whose value does not fit has an `error`. */
+  watch(options?: Decoded<WatchOptions>): Watch<Value>
+  /** Returns a client for a longer prefix, with the same type and schema. */
+  withPrefix(prefix: Key): TypedClient<Value, Input>
+}
+
+/** A transaction of a `TypedClient`. The keys of `keyspace(name)` have no prefix and no schema. */
+export interface TypedTransaction<Value, Input = Value>
+  extends Pick<OpenTransaction, 'del' | 'keyspace'> {
+  /** Reads a key. The transaction commits only if the key has not changed since. */
+  get(key: Key): Promise<Value | undefined>
+  /** Sets a key when the transaction commits. */
+  set(key: Key, value: Input, options?: TransactionWriteOptions): void
+}
