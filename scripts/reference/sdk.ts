@@ -22,7 +22,7 @@ const SECTIONS: readonly Section[] = [
   {
     title: 'The client',
     file: 'client.md',
-    calls: 'constructor fromEnv connect disconnect on off withPrefix keyspace',
+    calls: 'constructor fromEnv connect disconnect on off keyspace',
     exports: 'ClientEvents parseConsistencyLevel',
   },
   {
@@ -49,6 +49,11 @@ const SECTIONS: readonly Section[] = [
     title: 'Watches and mirrors',
     file: 'watches.md',
     calls: 'watch mirror',
+  },
+  {
+    title: 'Prefixes and typed keys',
+    file: 'prefixes.md',
+    calls: 'withPrefix',
   },
   {
     title: 'Locks and coordination',

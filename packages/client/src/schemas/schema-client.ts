@@ -28,9 +28,15 @@ import type { ScanEntry } from '../keys/scan'
 import { type KeyCalls, PrefixedClient } from '../prefixed-client'
 import type { Watch, WatchOptions } from '../watch/watch'
 import { andThen, isPending, type Soon, ValueChecker } from './schema'
-import { type PrefixOptions, type TypedTransaction, VALUELESS_CALLS } from './typed-client'
+import type { PrefixOptions, TypedClient, TypedTransaction } from './typed-client'
 
 const PREFIX_OPTIONS: ReadonlySet<string> = new Set(['schema'])
+
+/** The calls of a `TypedClient` that neither take nor return a value. */
+const VALUELESS_CALLS = [
+  ...(['has', 'ttl', 'touch', 'keys', 'explain', 'where'] as const),
+  ...(['del', 'delMany', 'deletePrefix', 'deleteAll'] as const),
+] satisfies (keyof TypedClient<unknown>)[]
 
 type Pair = readonly [Key, unknown]
 

@@ -19,12 +19,6 @@ export interface PrefixOptions<Value, Input = Value> {
   readonly schema: StandardSchema<Input, Value>
 }
 
-/** The calls that neither take nor return a value. */
-export const VALUELESS_CALLS = [
-  ...(['has', 'ttl', 'touch', 'keys', 'explain', 'where'] as const),
-  ...(['del', 'delMany', 'deletePrefix', 'deleteAll'] as const),
-]
-
 type Decoded<Options> = Omit<Options, 'valueEncoding'>
 type AsBuffers = { readonly keyEncoding: 'buffer' }
 
@@ -33,7 +27,7 @@ type AsBuffers = { readonly keyEncoding: 'buffer' }
  * a `Value`. Writes take an `Input`, which differs if the schema has defaults or transforms.
  */
 export interface TypedClient<Value, Input = Value>
-  extends Pick<PrefixedClient, (typeof VALUELESS_CALLS)[number]> {
+  extends Pick<PrefixedClient, 'has' | 'ttl' | 'touch' | 'keys' | 'explain' | 'where' | 'del' | 'delMany' | 'deletePrefix' | 'deleteAll'> {
   /** Reads a key, like `client.get`. */
   get(key: Key, options?: Decoded<ValueOptions>): Promise<Value | undefined>
   /** Reads a value with its stamp and expiry, like `client.getEntry`. */

@@ -1,5 +1,5 @@
 import { inspect } from 'node:util'
-import { SeededRandom } from '@cassiopeia/env'
+import { check, SeededRandom } from '../support'
 import { testSeeds } from '../../../../test/seed'
 import { connectionIn, parseConnectionString } from '../../src'
 
