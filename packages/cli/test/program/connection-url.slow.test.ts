@@ -92,16 +92,20 @@ test('url: mistakes: a clear message without the password', async () => {
 
 const onLinux = process.platform === 'linux' ? test : test.skip
 
-onLinux('url: in --contact: the process list does not show the password', async () => {
-  const cassio = join(__dirname, '..', '..', 'bin', 'cassio.js')
-  const args = ['shell', '--timeout-ms', '60000', '--contact', urlOf('default')]
-  const child = spawn(process.execPath, [cassio, ...args])
-  const ended = once(child, 'exit')
-  child.stdin.write('get k\n')
-  await once(child.stdout, 'data')
-  const title = readFileSync(`/proc/${child.pid}/cmdline`, 'utf8')
-  child.stdin.end()
-  await ended
-  expect(title).toContain(`cassio://***@${host}`)
-  expect(title).not.toContain('hunter')
-}, 120_000)
+onLinux(
+  'url: in --contact: the process list does not show the password',
+  async () => {
+    const cassio = join(__dirname, '..', '..', 'bin', 'cassio.js')
+    const args = ['shell', '--timeout-ms', '60000', '--contact', urlOf('default')]
+    const child = spawn(process.execPath, [cassio, ...args])
+    const ended = once(child, 'exit')
+    child.stdin.write('get k\n')
+    await once(child.stdout, 'data')
+    const title = readFileSync(`/proc/${child.pid}/cmdline`, 'utf8')
+    child.stdin.end()
+    await ended
+    expect(title).toContain(`cassio://***@${host}`)
+    expect(title).not.toContain('hunter')
+  },
+  120_000,
+)

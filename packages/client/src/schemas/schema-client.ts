@@ -34,7 +34,7 @@ const PREFIX_OPTIONS: ReadonlySet<string> = new Set(['schema'])
 
 /** The calls of a `TypedClient` that neither take nor return a value. */
 const VALUELESS_CALLS = [
-  ...(['has', 'ttl', 'touch', 'keys', 'explain', 'where'] as const),
+  ...(['has', 'ttl', 'touch', 'keys'] as const),
   ...(['del', 'delMany', 'deletePrefix', 'deleteAll'] as const),
 ] satisfies (keyof TypedClient<unknown>)[]
 

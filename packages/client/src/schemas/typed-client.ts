@@ -1,14 +1,18 @@
 import type {
   CallOptions,
+  DeleteOptions,
+  DeletePrefixOptions,
+  ReadOptions,
   ScanOptions,
   UpdateOptions,
   ValueOptions,
   WriteOptions,
 } from '../call-options'
 import type { Entry, WriteReceipt } from '../dispatch/answers'
+import type { DeletionReport } from '../keys/batch'
 import type { Key } from '../keys/keys'
 import type { ScanEntry } from '../keys/scan'
-import type { PrefixedClient } from '../prefixed-client'
+import type { TouchOptions } from '../keys/touch'
 import type { OpenTransaction, TransactionWriteOptions } from '../transactions/transaction'
 import type { Watch, WatchOptions } from '../watch/watch'
 import type { StandardSchema } from './schema'
@@ -26,8 +30,7 @@ type AsBuffers = { readonly keyEncoding: 'buffer' }
  * A client for keys with one prefix and one type of value, made by `client.withPrefix`. Reads return
  * a `Value`. Writes take an `Input`, which differs if the schema has defaults or transforms.
  */
-export interface TypedClient<Value, Input = Value>
-  extends Pick<PrefixedClient, 'has' | 'ttl' | 'touch' | 'keys' | 'explain' | 'where' | 'del' | 'delMany' | 'deletePrefix' | 'deleteAll'> {
+export interface TypedClient<Value, Input = Value> {
   /** Reads a key, like `client.get`. */
   get(key: Key, options?: Decoded<ValueOptions>): Promise<Value | undefined>
   /** Reads a value with its stamp and expiry, like `client.getEntry`. */
@@ -57,6 +60,24 @@ export interface TypedClient<Value, Input = Value>
   watch(options: Decoded<WatchOptions> & AsBuffers): Watch<Value, Buffer>
   /** Follows changes, like `client.watch`. An event whose value does not fit has an `error`. */
   watch(options?: Decoded<WatchOptions>): Watch<Value>
+  /** Whether the key has a value. */
+  has(key: Key, options?: ReadOptions): Promise<boolean>
+  /** Milliseconds until the value expires, like `client.ttl`. */
+  ttl(key: Key, options?: ReadOptions): Promise<number | undefined>
+  /** Changes when a value expires, like `client.touch`. */
+  touch(key: Key, options: TouchOptions): Promise<boolean>
+  /** Deletes a key's value, like `client.del`. */
+  del(key: Key, options?: DeleteOptions): Promise<WriteReceipt>
+  /** Deletes many keys, like `client.delMany`. */
+  delMany(keys: Iterable<Key>, options?: DeleteOptions): Promise<WriteReceipt[]>
+  /** Deletes the keys that begin with this client's prefix followed by `prefix`. */
+  deletePrefix(prefix: Key, options?: DeletePrefixOptions): Promise<DeletionReport>
+  /** Deletes every key that begins with this client's prefix. */
+  deleteAll(options?: DeletePrefixOptions): Promise<DeletionReport>
+  /** With `keyEncoding: 'buffer'`, the keys are Buffers. */
+  keys(options: ScanOptions & AsBuffers): AsyncGenerator<Buffer, void>
+  /** Iterates over the keys like `client.keys`, and returns them without the prefix. */
+  keys(options?: ScanOptions): AsyncGenerator<string, void>
   /** Returns a client for a longer prefix, with the same type and schema. */
   withPrefix(prefix: Key): TypedClient<Value, Input>
 }

@@ -1,7 +1,7 @@
 import { inspect } from 'node:util'
-import { check, SeededRandom } from '../support'
 import { testSeeds } from '../../../../test/seed'
 import { connectionIn, parseConnectionString } from '../../src'
+import { SeededRandom } from '../support'
 
 const parse = (text: string) => parseConnectionString(text, 'url')
 
@@ -50,32 +50,36 @@ test('connection string: two variables that differ: refused', () => {
   expect(connectionIn({ CASSIO_URL: '' })).toBeUndefined()
 })
 
-testSeeds('connection string: random URLs: round trip, and damage shows no password', 5, async (seed) => {
-  const random = new SeededRandom(seed)
-  const pick = <T>(items: readonly T[]): T => items[Math.floor(random.unit() * items.length)]!
-  const signs = [...':/?#[]@!$&\'"`()*+,;=% \\\né😀a1']
-  const noise = () => Array.from({ length: pick([0, 1, 2, 5]) }, () => pick(signs)).join('')
-  for (let i = 0; i < 200; i++) {
-    const password = `${noise()}hunter${noise()}`
-    const written = pick([encodeURIComponent(password), password.replaceAll('%', '%25')])
-    const user = pick(['default', `u${noise()}`])
-    const hosts = [pick(['a:1', '[::1]:2']), pick(['10.0.0.1:9000', 'db.example:65535'])].join()
-    const keyspace = pick(['', 'shop'])
-    const url = `cassio://${encodeURIComponent(user)}:${written}@${hosts}/${keyspace}`
-    const stray = () => pick(['', ' ', '"', "'", '" ', '\r\n'])
-    expect(parse(stray() + url + stray())).toEqual({
-      CASSIO_CONTACT: hosts,
-      CASSIO_KEYSPACE: keyspace || undefined,
-      ...(user === 'default'
-        ? { CASSIO_SECRET: password }
-        : { CASSIO_USER: user, CASSIO_PASSWORD: password }),
-    })
-    const at = Math.floor(random.unit() * url.length)
-    try {
-      parse(url.slice(0, at) + pick(['', pick(signs) + url.slice(at), url.slice(at + 1)]))
-    } catch (error) {
-      expect(error).toMatchObject({ code: 'CASSIO_CONFIG' })
-      expect(inspect(error)).not.toContain('hunter')
+testSeeds(
+  'connection string: random URLs: round trip, and damage shows no password',
+  5,
+  async (seed) => {
+    const random = new SeededRandom(seed)
+    const pick = <T>(items: readonly T[]): T => items[Math.floor(random.unit() * items.length)]!
+    const signs = [...':/?#[]@!$&\'"`()*+,;=% \\\né😀a1']
+    const noise = () => Array.from({ length: pick([0, 1, 2, 5]) }, () => pick(signs)).join('')
+    for (let i = 0; i < 200; i++) {
+      const password = `${noise()}hunter${noise()}`
+      const written = pick([encodeURIComponent(password), password.replaceAll('%', '%25')])
+      const user = pick(['default', `u${noise()}`])
+      const hosts = [pick(['a:1', '[::1]:2']), pick(['10.0.0.1:9000', 'db.example:65535'])].join()
+      const keyspace = pick(['', 'shop'])
+      const url = `cassio://${encodeURIComponent(user)}:${written}@${hosts}/${keyspace}`
+      const stray = () => pick(['', ' ', '"', "'", '" ', '\r\n'])
+      expect(parse(stray() + url + stray())).toEqual({
+        CASSIO_CONTACT: hosts,
+        CASSIO_KEYSPACE: keyspace || undefined,
+        ...(user === 'default'
+          ? { CASSIO_SECRET: password }
+          : { CASSIO_USER: user, CASSIO_PASSWORD: password }),
+      })
+      const at = Math.floor(random.unit() * url.length)
+      try {
+        parse(url.slice(0, at) + pick(['', pick(signs) + url.slice(at), url.slice(at + 1)]))
+      } catch (error) {
+        expect(error).toMatchObject({ code: 'CASSIO_CONFIG' })
+        expect(inspect(error)).not.toContain('hunter')
+      }
     }
-  }
-})
+  },
+)

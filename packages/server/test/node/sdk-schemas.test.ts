@@ -87,13 +87,19 @@ test('schemas: a transform: reads apply it once', () =>
 
 test('schemas: earlier checks take longer: calls keep their order, also through the parent', () =>
   cluster.run(async () => {
-    const counts = client.withPrefix('c:', { schema: schemaOf((n) => (n < 5 ? 200 - 40 * n : undefined)) })
+    const counts = client.withPrefix('c:', {
+      schema: schemaOf((n) => (n < 5 ? 200 - 40 * n : undefined)),
+    })
     const calls = Promise.all([
       counts.set('k', { n: 1 }),
       counts.set('k', WRONG).catch(() => 'refused'),
       counts.set('k', { n: 2 }, { ifAbsent: true }).then(({ applied }) => applied),
       counts.update('k', (count) => ({ n: count!.n + 1 })),
-      counts.setMany([['k', { n: 3 }], ['j', { n: 3 }], ['k', { n: 4 }]]),
+      counts.setMany([
+        ['k', { n: 3 }],
+        ['j', { n: 3 }],
+        ['k', { n: 4 }],
+      ]),
       client.update<Count>('c:k', (count) => ({ n: count!.n + 10 })),
       client.get('c:j'),
     ])
