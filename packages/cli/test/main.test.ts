@@ -104,7 +104,7 @@ describe('main: wrong use', () => {
   })
 
   test.each<[string[], string]>([
-    [['get', '', '--json', '--contact', 'x'], 'CASSIO_CONFIG'],
+    [['get', '', '--json', '--contact', 'x:y'], 'CASSIO_CONFIG'],
     [['get', '--json'], 'CASSIO_INVALID'],
     [['put', 'a', 'b', '--json'], 'CASSIO_INVALID'],
   ])('%j: the error is JSON, and nothing else is printed', async (args, expected) => {

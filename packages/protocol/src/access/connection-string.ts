@@ -94,7 +94,7 @@ function parseHosts(text: string, isInUrl: boolean): string {
   if (hosts.length === 0) throw new Error('it names no address; expected HOST:PORT,...')
   const addresses = hosts.map((host, index) => {
     try {
-      const lacksPort = /^[^:]+$|]$/.test(host) && !/^\d+$/.test(host)
+      const lacksPort = /^[\w.-]+$|]$/.test(host) && !/^\d+$/.test(host)
       return formatAddress(parseAddress(lacksPort ? `${host}:${DEFAULT_PORT}` : host))
     } catch (error) {
       if (!isInUrl && !/:.*:/.test(host)) throw error

@@ -55,7 +55,7 @@ testSeeds(
   5,
   async (seed) => {
     const random = new SeededRandom(seed)
-    const pick = <T>(items: readonly T[]): T => items[Math.floor(random.unit() * items.length)]!
+    const pick = <T>(items: readonly T[]): T => items[random.below(items.length)]!
     const signs = [...':/?#[]@!$&\'"`()*+,;=% \\\né😀a1']
     const noise = () => Array.from({ length: pick([0, 1, 2, 5]) }, () => pick(signs)).join('')
     for (let i = 0; i < 200; i++) {
@@ -73,7 +73,7 @@ testSeeds(
           ? { CASSIO_SECRET: password }
           : { CASSIO_USER: user, CASSIO_PASSWORD: password }),
       })
-      const at = Math.floor(random.unit() * url.length)
+      const at = random.below(url.length)
       try {
         parse(url.slice(0, at) + pick(['', pick(signs) + url.slice(at), url.slice(at + 1)]))
       } catch (error) {
