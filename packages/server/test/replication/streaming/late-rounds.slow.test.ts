@@ -129,6 +129,10 @@ deepTest('half removed: they still serve a member with an old map: its round is 
     jest.spyOn(Membership.prototype, 'onMap').mockImplementation(function (this: Membership, map) {
       if (this !== membership) onMap.call(this, map)
     })
+    // The removed nodes go on as if they had not learned of their removal.
+    for (const node of REMOVED) {
+      jest.spyOn((cluster.node(node) as Internal).membership.owner, 'onFatal').mockReturnValue(null)
+    }
     cluster.members.change(removalOf(cluster)).catch(() => {})
     await cluster.advance(1_500)
     cluster.heal()
