@@ -48,8 +48,11 @@ export {
   saveFileList,
 } from './files/file-list'
 export { type FoundFile, inspectInput, loadFile, putResumable, readChunks } from './files/upload'
+export { BadLines } from './formats/bad-lines'
+export { FileLayout } from './formats/file-layout'
 export { firstLine, SEPARATORS } from './formats/find-header'
 export { InputWarnings } from './formats/input-warnings'
+export { checkJsonElements } from './formats/json-text'
 export { type ExportHeader, FORMAT, type RecordBatches, readHeader, VERSION } from './formats/lines'
 export { checkTail, readExportLines } from './formats/read-export'
 export { FILE_FORMATS, type ReadOptions, readRecords } from './formats/read-records'

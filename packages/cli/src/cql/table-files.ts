@@ -3,6 +3,7 @@ import { resolve } from 'node:path'
 import { nodePorts, processClock } from '@cassiopeia/env'
 import { DEFAULT_KEYSPACE, invalid } from '@cassiopeia/protocol'
 import {
+  BadLines,
   CheckpointFile,
   ExportFile,
   InputWarnings,
@@ -17,11 +18,13 @@ import { formatBytes, formatDuration } from '../output/units'
 import { streamTarget } from '../verbs/transfer/copy-keys'
 import { refuseWorkbook, SHEET_ROWS_MAX } from '../verbs/transfer/export-table'
 import { explainPartial, interrupted, rowMeterOf } from '../verbs/transfer/progress'
-import { columnsOf, separatorOf } from '../verbs/transfer/table-flags'
+import { columnsOf, layoutOf, separatorOf } from '../verbs/transfer/table-flags'
 import type { VerbCall, VerbOutcome } from '../verbs/verb'
 import { explained, levelNamed, openSession } from './open-session'
 
-const OPTIONS = 'table format separator resume columns trim encoding decimal dates ttl dry-run'
+const OPTIONS =
+  'table format separator resume columns trim encoding decimal dates ttl dry-run ' +
+  'header rename omit null'
 const STARTS_AGAIN = 'No interrupted run with this file was found, so it starts from the beginning.'
 
 export function runTableExport(call: VerbCall, path: string): Promise<VerbOutcome> {
@@ -68,6 +71,7 @@ export function runTableImport(call: VerbCall, path: string): Promise<VerbOutcom
     columns: columnsOf(input.text('columns')),
     encoding: input.text('encoding'),
     trim: input.flag('trim'),
+    layout: layoutOf(input),
   }
   return withTable(call, async (transfer, meter, place) => {
     const { openRows, importRows } = loadTables()
@@ -81,17 +85,13 @@ export function runTableImport(call: VerbCall, path: string): Promise<VerbOutcom
     const skip = input.flag('resume') ? await state?.load() : undefined
     if (skip === undefined) await state?.remove()
     if (skip === undefined && input.flag('resume')) note(STARTS_AGAIN)
-    const totals = await importRows(transfer, source, { isDry, ttlSeconds, state, skip }).catch(
-      (error: unknown) => {
-        if (!(error instanceof PartialImportError)) throw error
-        for (const remark of warnings.remarks()) note(remark)
-        throw explainPartial(
-          explained(error.cause),
-          `at least ${renderRows(error.imported)}`,
-          state,
-        )
-      },
-    )
+    const badLines = isDry ? new BadLines() : undefined
+    const importing = importRows(transfer, source, { isDry, ttlSeconds, state, skip, badLines })
+    const totals = await (badLines?.report(importing) ?? importing).catch((error: unknown) => {
+      if (!(error instanceof PartialImportError)) throw error
+      for (const remark of warnings.remarks()) note(remark)
+      throw explainPartial(explained(error.cause), `at least ${renderRows(error.imported)}`, state)
+    })
     const { rows, bytes, skipped, repeated } = totals
     if (!totals.isComplete) {
       const done = `${renderRows(rows + skipped)} were imported`

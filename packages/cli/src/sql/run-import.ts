@@ -13,7 +13,7 @@ import { renderFileProgress, renderRows, renderTransfer } from '../output/transf
 import { formatDuration } from '../output/units'
 import { renderMessage } from '../output/value'
 import { interrupted } from '../verbs/transfer/progress'
-import { columnsOf, separatorOf } from '../verbs/transfer/table-flags'
+import { columnsOf, layoutOf, separatorOf } from '../verbs/transfer/table-flags'
 import type { VerbCall } from '../verbs/verb'
 import { tableLines } from './render-rows'
 
@@ -27,6 +27,7 @@ export async function runSqlImport(call: VerbCall, file: string, timeoutMs: numb
     encoding: input.text('encoding'),
     trim: input.flag('trim'),
   }
+  const layout = layoutOf(input)
   const opened = await openInput(file, call.standardInput)
   const path = opened.totalBytes === undefined ? undefined : file
   const resumes = input.flag('resume')
@@ -35,7 +36,9 @@ export async function runSqlImport(call: VerbCall, file: string, timeoutMs: numb
   }
   const client = await call.connect()
   const state =
-    path === undefined ? undefined : await stateOf(path, client.clusterMap(), readOptions)
+    path === undefined
+      ? undefined
+      : await stateOf(path, client.clusterMap(), { ...readOptions, ...layout.flags })
   if (resumes && (await state!.load()) === undefined) {
     call.note('No interrupted import of this file was found, so it starts from the beginning.')
   }
@@ -44,10 +47,11 @@ export async function runSqlImport(call: VerbCall, file: string, timeoutMs: numb
   try {
     const totals = await loadSqlImport().importSql(client.sql, opened, {
       ...readOptions,
+      layout,
       path,
       warnings: new InputWarnings(),
       replaces: input.flag('replace'),
-      isPlan: input.flag('plan'),
+      isPlan: isDry(call),
       state,
       resumes,
       timeoutMs,
@@ -69,6 +73,10 @@ export async function runSqlImport(call: VerbCall, file: string, timeoutMs: numb
     const advice = `${error.advice} Then continue with --resume.`
     throw new CassioError(error.code, error.message, { ...errorToWire(error), advice })
   }
+}
+
+function isDry({ input }: VerbCall): boolean {
+  return input.flag('plan') || input.flag('dry-run')
 }
 
 /** Returns the checkpoint for `--resume`, valid only for the same file, cluster and options. */
@@ -95,7 +103,7 @@ async function printTotals(
   { tables, imported, present, schema, remarks: own }: SqlImportTotals,
   elapsedMs: number,
 ): Promise<void> {
-  const isPlan = call.input.flag('plan')
+  const isPlan = isDry(call)
   const rows = tables.map(({ name, rows, isNew }) => {
     return [name, rows, !isNew ? 'exists' : isPlan ? 'would be created' : 'created']
   })

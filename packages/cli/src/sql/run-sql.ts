@@ -5,6 +5,7 @@ import { formatBytes } from '../output/units'
 import { renderMessage } from '../output/value'
 import type { TextOrBytes } from '../shell/parse'
 import { readText } from '../text-input/text-input'
+import { LAYOUT_OPTIONS } from '../verbs/transfer/layout-options'
 import { interrupted } from '../verbs/transfer/progress'
 import type { VerbCall, VerbInput, VerbOutcome } from '../verbs/verb'
 import { cellText, csvLine, rowJson, tableLines } from './render-rows'
@@ -16,7 +17,10 @@ const TIMEOUT_MS = 60_000
 /** Rows are printed in blocks of this many. */
 const BLOCK_ROWS = 1_000
 const TABLE = /^(\w+)=(.*)$/s
-const IMPORT_FLAGS = ['resume', 'replace', 'into', 'columns', 'separator', 'trim', 'encoding']
+const IMPORT_FLAGS = [
+  ...['resume', 'replace', 'dry-run', 'into', 'columns', 'separator', 'trim', 'encoding'],
+  ...LAYOUT_OPTIONS.map(({ name }) => name),
+]
 /** Each of these options is valid only together with one of the options listed for it. */
 const NEEDS: Readonly<Record<string, readonly string[]>> = {
   plan: ['schema', 'import'],

@@ -1,3 +1,4 @@
+import { LAYOUT_OPTIONS } from './transfer/layout-options'
 import type { Verb } from './verb'
 
 export const sql: Verb = {
@@ -18,10 +19,12 @@ export const sql: Verb = {
     { name: 'state', summary: "print the sizes of the tables in the node's view" },
     { name: 'batches', summary: 'run one large UPDATE or DELETE as many transactions' },
     { name: 'import', value: 'FILE', summary: 'add the rows of an SQLite file, a dump or CSV' },
+    { name: 'dry-run', summary: 'with --import: the same as --plan, which lists bad rows' },
     { name: 'resume', summary: 'with --import: continue an interrupted import' },
     { name: 'replace', summary: 'with --import: overwrite rows that have the same key' },
     { name: 'into', value: 'TABLE', summary: "the table for CSV; default: the file's name" },
     { name: 'columns', value: 'NAMES', summary: 'the columns of CSV without a row of names' },
+    ...LAYOUT_OPTIONS,
     { name: 'separator', value: 'CHARACTER', summary: 'the separator of CSV, if not detected' },
     { name: 'trim', summary: 'remove the spaces around the values of CSV' },
     { name: 'encoding', value: 'NAME', summary: 'the encoding of CSV or a dump, if not Unicode' },

@@ -1,4 +1,5 @@
 /** Examines the characters of a JSON file before it is parsed. Pure. */
+import { ELEMENTS_MAX, invalid } from '@cassiopeia/protocol'
 
 const QUOTE = 0x22
 const BACKSLASH = 0x5c
@@ -161,5 +162,22 @@ export async function kindOfObjects(
     kind: scanner.hasMore || isLine ? 'lines' : 'object',
     hasKey: names.includes('key'),
     chunks: whole(),
+  }
+}
+
+/** More JSON values than a storable value needs, even in the notation of exports. */
+export const JSON_VALUES_MAX = 3 * ELEMENTS_MAX
+export const TOO_MANY_ELEMENTS = `the value has more than ${ELEMENTS_MAX} elements`
+
+/** Refuses JSON with too many elements to store, before parsing it takes their memory. */
+export function checkJsonElements(text: string): void {
+  if (text.length <= ELEMENTS_MAX) return
+  let [commas, isInString] = [0, false]
+  for (let at = 0; at < text.length; at++) {
+    if (text[at] === '\\') at++
+    else if (text[at] === '"') isInString = !isInString
+    else if (text[at] === ',' && !isInString && ++commas > ELEMENTS_MAX) {
+      throw invalid(TOO_MANY_ELEMENTS)
+    }
   }
 }

@@ -1,5 +1,7 @@
 import { Readable } from 'node:stream'
 import { abbreviate, invalid } from '@cassiopeia/protocol'
+import { unlessBad } from './bad-lines'
+import { PLAIN_LAYOUT, readAsValues } from './file-layout'
 import { findHeader, type TableStart } from './find-header'
 import type { InputWarnings } from './input-warnings'
 import type { RecordBatches } from './lines'
@@ -12,7 +14,7 @@ const ROW_LENGTH_MAX = 40 * 1024 * 1024
 const COLUMNS_MAX = 65_536
 const BATCH_ROWS = 512
 
-export interface TableOptions extends Pick<RowShape, 'trim' | 'warnings'> {
+export interface TableOptions extends Pick<RowShape, 'trim' | 'warnings' | 'layout' | 'badLines'> {
   /** The default is whichever common separator occurs most often in the row of column names. */
   readonly separator: string | undefined
   /** The column names, for a table whose first row does not contain them. */
@@ -23,10 +25,13 @@ export interface CsvOptions extends RowShape, TableOptions {}
 
 /** Consecutive rows of a table. */
 export interface TableRows {
-  /** The names of the columns. Empty if the file has no row. */
-  readonly names: readonly string[]
-  readonly rows: readonly { readonly row: Record<string, string>; readonly line: number }[]
+  /** The names of the columns, or null for one that is left out. Empty if the file has no row. */
+  readonly names: readonly (string | null)[]
+  readonly rows: readonly { readonly row: CsvRow; readonly line: number }[]
 }
+
+/** The cells by column name. Only `--null` makes a cell null. */
+export type CsvRow = Readonly<Record<string, string | null>>
 
 interface RawRecord {
   readonly record: readonly string[]
@@ -50,12 +55,26 @@ export async function* readCsv(
   const key = (reading.keyColumn ?? 'key').toLowerCase()
   const hasKey = (names: readonly string[]) => names.includes(key)
   for await (const { names, rows } of readTable(chunks, head, reading, hasKey)) {
-    const entryOf =
-      reading.columns === undefined && isExportedTable(names) ? entryOfExportedRow : entryOfRow
-    yield rows.map(({ row, line }) => {
-      const location = () => `line ${line}`
-      return { ...entryOf(row, reading, location()), location }
-    })
+    const isExported =
+      reading.columns === undefined && isExportedTable(names.filter((name) => name !== null))
+    if (isExported) reading.layout?.refuseFor('an exported table', ['null', 'rename'])
+    const keepsNameless = reading.valueColumn === undefined && key !== ''
+    if (keepsNameless && rows.some(({ row }) => '' in row)) {
+      const at = names.indexOf('') + 1
+      reading.warnings.add(
+        `Column ${at} has no name, and became the field "". ` +
+          `Use --omit column${at}, or --rename column${at}=NAME.`,
+      )
+    }
+    yield rows.flatMap(({ row, line }) =>
+      unlessBad(reading.badLines, () => {
+        const location = () => `line ${line}`
+        const entry = isExported
+          ? entryOfExportedRow(row as Record<string, string>, reading, location())
+          : entryOfRow(row, reading, location())
+        return { ...entry, location }
+      }),
+    )
   }
 }
 
@@ -74,7 +93,10 @@ export async function* readTable(
   reading: TableOptions,
   isHeader: (names: readonly string[]) => boolean,
 ): AsyncGenerator<TableRows> {
-  const start = findHeader(head, reading.separator, reading.columns ? undefined : isHeader)
+  const { layout = PLAIN_LAYOUT } = reading
+  const isRenamedHeader = (cells: readonly string[]) =>
+    isHeader(layout.renamed(cells).map((name) => name.toLowerCase()))
+  const start = findHeader(head, reading.separator, reading.columns ? undefined : isRenamedHeader)
   yield* readRows(parseRows(chunks, start, reading), start.separator, reading)
 }
 
@@ -140,28 +162,28 @@ async function* readRows(
   separator: string,
   reading: TableOptions,
 ): AsyncGenerator<TableRows> {
-  const { columns: given, warnings } = reading
-  let columns = given && Columns.of(given, '--columns', warnings)
+  const { columns: given, warnings, layout = PLAIN_LAYOUT } = reading
+  let columns = given && Columns.of(given, '--columns', reading)
   let isFirst = true
   let batch: TableRows['rows'][number][] = []
   for await (const record of rows) {
-    const location = () => `line ${record.line}`
+    const { raw, line } = record
+    const location = () => `line ${line}`
     if (record.cells.every((cell) => cell.trim() === '')) continue
     const hasQuotes = record.cells.some((cell) => cell.trimStart().startsWith('"'))
-    const cells = hasQuotes
-      ? withoutStrayQuotes(record.cells, record.raw, separator, location())
-      : record.cells
-    if (columns === undefined) {
-      columns = Columns.of(cells, location(), warnings)
+    const cells = () =>
+      hasQuotes ? withoutStrayQuotes(record.cells, raw, separator, location()) : record.cells
+    if (isFirst) {
       isFirst = false
-      continue
+      columns ??= Columns.of(cells(), location(), reading)
+      // Skip the file's own row of names if it repeats --columns.
+      if (given === undefined || layout.flags.header || isAlike(cells(), given)) continue
+      warnings.add(readAsValues(location()))
     }
-    // Skip the file's own row of names if it repeats --columns.
-    if (isFirst && isAlike(cells, columns.names)) continue
-    isFirst = false
-    batch.push({ row: columns.row(cells, location()), line: record.line })
+    const read = () => ({ row: columns!.row(cells(), raw, location()), line })
+    batch.push(...unlessBad(reading.badLines, read))
     if (batch.length < BATCH_ROWS) continue
-    yield { names: columns.names, rows: batch }
+    yield { names: columns!.names, rows: batch }
     batch = []
   }
   yield { names: columns?.names ?? [], rows: batch }
@@ -219,21 +241,22 @@ function explained(error: unknown, line: number): unknown {
 /** Turns the cells of a row into an object keyed by column name. Pure. */
 class Columns {
   private constructor(
-    /** Without surrounding spaces; empty for a column without a name. */
-    readonly names: readonly string[],
-    private readonly warnings: InputWarnings,
+    /** Without surrounding spaces; empty for a column without a name, null for one left out. */
+    readonly names: readonly (string | null)[],
+    private readonly reading: TableOptions,
   ) {}
 
   /** @throws CassioError CASSIO_INVALID for two columns with the same name. */
-  static of(cells: readonly string[], location: string, warnings: InputWarnings): Columns {
-    const names = cells.map((name) => name.trim())
+  static of(cells: readonly string[], location: string, reading: TableOptions): Columns {
+    const { warnings, layout = PLAIN_LAYOUT } = reading
+    const names = layout.namesOf(cells, location).map((name) => name?.trim() ?? null)
     if (cells.length > 1 && cells.slice(1).every((name) => /^ +\S/.test(name))) {
       warnings.add(SPACES_BEFORE)
     }
     // Spreadsheets leave separators behind where a column was deleted.
     while (names.at(-1) === '') names.pop()
-    const twice = names.find((name, i) => name !== '' && names.indexOf(name) !== i)
-    if (twice === undefined) return new Columns(names, warnings)
+    const twice = names.find((name, i) => name && names.indexOf(name) !== i)
+    if (twice === undefined) return new Columns(names, reading)
     throw invalid(
       `${location} has two columns named ${JSON.stringify(twice)}`,
       'Give each column a different name.',
@@ -245,8 +268,9 @@ class Columns {
    *
    * @throws CassioError CASSIO_INVALID for a cell without a column.
    */
-  row(cells: readonly string[], location: string): Record<string, string> {
+  row(cells: readonly string[], raw: string, location: string): CsvRow {
     const { names } = this
+    const { warnings, layout = PLAIN_LAYOUT } = this.reading
     const surplus = cells.slice(names.length).find((cell) => cell !== '')
     if (surplus !== undefined) {
       throw invalid(
@@ -255,11 +279,15 @@ class Columns {
           'remove any lines above the column names.',
       )
     }
-    if (cells.length < names.length) this.warnings.shortRow(location)
-    const row: [name: string, cell: string][] = []
+    if (cells.length < names.length) warnings.shortRow(location)
+    const row: [name: string, cell: string | null][] = []
+    const mayHaveNull = layout.flags.null !== undefined || raw.includes('\\')
+    const quoted = mayHaveNull ? quotedCells(cells, raw) : undefined
     for (let i = 0; i < names.length; i += 1) {
-      const cell = cells[i] ?? ''
-      if (names[i] !== '') row.push([names[i]!, cell])
+      const [name, cell = ''] = [names[i], cells[i]]
+      if (name === null) continue
+      const isNull = quoted !== undefined && !quoted[i] && layout.isNull(cell, warnings)
+      if (name !== '') row.push([name!, isNull ? null : cell])
       else if (cell !== '') row.push(this.unnamed(cell, i, location))
     }
     return Object.fromEntries(row)
@@ -270,9 +298,20 @@ class Columns {
     if (this.names.indexOf('') === this.names.lastIndexOf('')) return ['', cell]
     throw invalid(
       `${location}: ${abbreviate(cell)} is in column ${i + 1}, which has no name`,
-      'Name the column in the first row, or remove it.',
+      `Use --omit column${i + 1}, or --rename column${i + 1}=NAME.`,
     )
   }
+}
+
+/** Returns for each cell whether it has text in quotes, which the parser does not report. */
+function quotedCells(cells: readonly string[], raw: string): boolean[] {
+  let from = 0
+  return cells.map((cell) => {
+    const written = raw.indexOf(cell.replaceAll('"', '""'), from)
+    if (cell === '' || written < 0) return false
+    from = written + cell.length
+    return raw[written - 1] === '"'
+  })
 }
 
 export const SPACES_BEFORE =

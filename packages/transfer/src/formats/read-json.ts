@@ -1,5 +1,7 @@
 import { abbreviate, exactNumber, InexactNumberError, invalid } from '@cassiopeia/protocol'
-import { ELEMENT_BYTES_MAX } from './json-text'
+import { unlessBad } from './bad-lines'
+import { PLAIN_LAYOUT } from './file-layout'
+import { ELEMENT_BYTES_MAX, JSON_VALUES_MAX, TOO_MANY_ELEMENTS } from './json-text'
 import type { RecordBatches, TransferEntry, TransferRecord } from './lines'
 import { entryOfLine, entryOfRow, type Row, type RowShape, typedValue } from './rows'
 
@@ -14,26 +16,51 @@ export async function* readJson(
   kind: 'array' | 'object' | 'lines',
   shape: RowShape,
 ): RecordBatches {
-  const { TokenParser } = load()
+  const { TokenParser, TokenType } = load()
   const tokenizer = makeTokenizer(kind)
   const separator = kind === 'lines' ? { separator: '' } : {}
   const path = kind === 'lines' ? '$' : '$.*'
   const parser = new TokenParser({ paths: [path], keepStack: false, ...separator })
+  const { layout = PLAIN_LAYOUT, badLines } = shape
   let count = 0
   let bytesSinceElement = 0
+  let [values, isStored] = [0, true]
   let batch: TransferRecord[] = []
   parser.onValue = ({ value, key }) => {
     count += 1
+    values = 0
+    isStored = true
     bytesSinceElement = 0
     const location = locationOf(count, kind === 'object' ? key : undefined)
-    const member = { key: String(key), value: value as unknown }
-    const entry =
-      kind === 'object'
-        ? entryOfMember(member, shape, location())
-        : entryOfElement(rowOf(value, location()), shape, location())
-    batch.push({ ...entry, location })
+    const read = (): TransferRecord => {
+      const member = { key: String(key), value: layout.objectOf(value, location()) }
+      const entry =
+        kind === 'object'
+          ? entryOfMember(member, shape, location())
+          : entryOfElement(rowOf(member.value, location()), shape, location())
+      return { ...entry, location }
+    }
+    batch.push(...unlessBad(badLines, read))
   }
-  tokenizer.onToken = parser.write.bind(parser)
+  // A parsed value takes far more memory than its text, so values are counted as they arrive.
+  // Fields that are not stored do not count against the limit.
+  const rowDepth = kind === 'lines' ? 1 : 2
+  let [depth, name] = [0, '']
+  tokenizer.onToken = (parsed) => {
+    const { token } = parsed
+    const opens = token === TokenType.LEFT_BRACE || token === TokenType.LEFT_BRACKET
+    if (opens) depth++
+    else if (token === TokenType.RIGHT_BRACE || token === TokenType.RIGHT_BRACKET) depth--
+    else if (depth === rowDepth && token === TokenType.STRING) name = parsed.value as string
+    else if (depth === rowDepth && token === TokenType.COLON) {
+      const stored = layout.nameOf(name)?.toLowerCase()
+      isStored = stored !== undefined && stored === (shape.valueColumn?.toLowerCase() ?? stored)
+    }
+    if (isStored && (opens || token === TokenType.COMMA) && ++values > JSON_VALUES_MAX) {
+      throw invalid(`element ${count + 1}: ${TOO_MANY_ELEMENTS}`, 'Split it among several keys.')
+    }
+    parser.write(parsed)
+  }
   parser.onEnd = () => {}
   tokenizer.onEnd = () => {}
   const explain = (error: unknown): unknown => {

@@ -51,6 +51,7 @@ function readAs(chunks: AsyncGenerator<Buffer>, head: string, reading: ReadOptio
   const format = reading.format ?? (header !== undefined ? 'export' : guessFormat(head))
   if (format === 'csv') return readCsv(chunks, head, reading)
   if (format === 'json') return readAnyJson(chunks, head, reading)
+  reading.layout?.refuseFor('an export')
   if (header !== undefined) return readExport(chunks, reading)
   throw invalid(
     'the file does not begin like an export',
@@ -71,6 +72,9 @@ async function* readAnyJson(
   head: string,
   reading: ReadOptions,
 ): RecordBatches {
+  reading.layout?.refuseFor('JSON', ['header', 'null'])
+  if (reading.columns)
+    reading.warnings.add('--columns is for CSV. For JSON, use --rename or --omit.')
   const filter = new CommentFilter()
   const json = async function* (): AsyncGenerator<Buffer> {
     for await (const chunk of chunks) yield filter.push(chunk)
@@ -84,6 +88,7 @@ async function* readAnyJson(
     if (kind === 'object' && found.hasKey) reading.warnings.add(NAMES_ARE_KEYS)
   }
   yield* readJson(text, kind, reading)
+  reading.layout?.noteUnseen(reading.warnings)
 }
 
 const NAMES_ARE_KEYS =

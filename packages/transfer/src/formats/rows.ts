@@ -1,4 +1,6 @@
 import { abbreviate, invalid, readKeyNotation } from '@cassiopeia/protocol'
+import type { BadLines } from './bad-lines'
+import type { FileLayout } from './file-layout'
 import type { InputWarnings } from './input-warnings'
 import type { TransferEntry } from './lines'
 import { notationOrPlain } from './notation'
@@ -12,6 +14,9 @@ export interface RowShape {
   /** Whether to trim the spaces around a row's key and its text values. */
   readonly trim: boolean
   readonly warnings: InputWarnings
+  readonly layout?: FileLayout | undefined
+  /** Set in a dry run, which goes on after a bad row. */
+  readonly badLines?: BadLines | undefined
 }
 
 /** A row of a table, or an object of a JSON file. */
@@ -110,9 +115,10 @@ function columnOf(row: Row, column: string, flag: string, location: string): str
   if (alike.length === 1) return alike[0]!
   const quoted = names.map((name) => JSON.stringify(name))
   const found = names.length > 12 ? [...quoted.slice(0, 12), '…'] : quoted
+  const nameless = names.includes('') ? ` For the column without a name, use ${flag} ''.` : ''
   throw invalid(
     `${location} has no ${JSON.stringify(column)}; it has ${found.join(', ') || 'nothing'}`,
-    `Name the right one with ${flag} NAME. In a table the column names come from the first row, or from --columns.`,
+    `Name the right one with ${flag} NAME. In a table the column names come from the first row, or from --columns.${nameless}`,
   )
 }
 

@@ -1,9 +1,18 @@
 import { FenceWriter, InFlightCalls, keyId, StagedWrite } from '@cassiopeia/backup'
 import { type CassioClient, StoredValue } from '@cassiopeia/client'
 import { type RetryClock, RetryPolicy } from '@cassiopeia/env'
-import { abbreviate, CassioError, invalid, isTransient, KeyMap } from '@cassiopeia/protocol'
+import {
+  abbreviate,
+  CassioError,
+  invalid,
+  isTransient,
+  KEY_BYTES_MAX,
+  KeyMap,
+  VALUE_BYTES_MAX,
+} from '@cassiopeia/protocol'
 import type { TransferClient, TransferRequest, TransferWrite } from '../common/client'
 import { KeySet } from '../common/key-set'
+import { type BadLines, unlessBad } from '../formats/bad-lines'
 import type { RecordBatches, TransferRecord } from '../formats/lines'
 import { stored } from '../formats/notation'
 import { PageSequence } from '../formats/page-sequence'
@@ -36,6 +45,8 @@ export interface ImportOptions {
   readonly onProgress: (totals: () => ImportTotals) => void
   /** Called when the cluster has acknowledged the first key. */
   readonly onFirstKey?: () => void
+  /** In a dry run, collects the entries that a write would refuse. */
+  readonly badLines?: BadLines | undefined
 }
 
 export interface ImportTotals {
@@ -147,9 +158,12 @@ class ImportRun {
   }
 
   async write(batches: RecordBatches): Promise<void> {
-    const { signal, state, skip, onProgress, hasUniqueKeys } = this.options
+    const { signal, state, skip, onProgress, hasUniqueKeys, badLines } = this.options
     const totals = () => this.totals
-    for await (const records of batches) {
+    for await (const batch of batches) {
+      const records = badLines
+        ? batch.flatMap((record) => unlessBad(badLines, () => this.checked(record)))
+        : batch
       if (this.number === 0 && !hasUniqueKeys()) this.seen ??= new KeySet()
       if (this.seen !== undefined) this.latest = this.latestOf(records)
       for (const record of records) {
@@ -184,6 +198,18 @@ class ImportRun {
     const { prefix } = this.options
     const valid = records.filter((record) => !this.isExpired(record))
     return new KeyMap(valid.map((record) => [keyId(prefixed(record.key, prefix)), record]))
+  }
+
+  /** Returns the entry with its value encoded. @throws CassioError if it exceeds a limit. */
+  private checked(record: TransferRecord): TransferRecord {
+    const value = packedValue(record)
+    const check = (what: string, data: string | Buffer, max: number) => {
+      if (Buffer.byteLength(data) <= max) return
+      throw invalid(`${record.location()}: the ${what} has more than ${max} bytes`)
+    }
+    check('key', prefixed(record.key, this.options.prefix), KEY_BYTES_MAX)
+    check('value', typeof value === 'string' ? value : value.bytes, VALUE_BYTES_MAX)
+    return { ...record, value }
   }
 
   private isExpired({ expiresAtMs }: TransferRecord): boolean {

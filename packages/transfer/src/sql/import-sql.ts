@@ -15,6 +15,7 @@ import {
 import { quoted } from '@cassiopeia/sql'
 import type { OpenInput } from '../common/open-input'
 import type { Progress } from '../common/progress'
+import { BadLines } from '../formats/bad-lines'
 import type { CheckpointFile } from '../import/checkpoint'
 import { RowCopier } from './copy-rows'
 import { type FileOptions, loadFile } from './load-file'
@@ -99,7 +100,14 @@ class SqlImport {
     const staging = new Staging(origin)
     const before = await sql.schema(request)
     const nextId = this.nextId.bind(this)
-    await loadFile(staging, this.chunks(), { ...options, schema: before, nextId })
+    const badLines = isPlan ? new BadLines() : undefined
+    const loading = loadFile(staging, this.chunks(), {
+      ...options,
+      schema: before,
+      nextId,
+      badLines,
+    })
+    await (badLines?.report(loading) ?? loading)
     const plan = planImport(staging, before)
     if (plan.tables.length === 0)
       throw invalid('the file has no table', 'Check that it is the right one.')

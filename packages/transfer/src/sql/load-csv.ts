@@ -8,7 +8,8 @@ import {
   type SqlValue,
 } from '@cassiopeia/protocol'
 import { quoted, type Statement } from '@cassiopeia/sql'
-import { readTable, type TableOptions } from '../formats/read-csv'
+import { COLUMNS_ADVICE, indexOfName, PLAIN_LAYOUT, signOfInfinity } from '../formats/file-layout'
+import { type CsvRow, readTable, type TableOptions } from '../formats/read-csv'
 import { affinityOf, explainStaging, type StagedColumn, type Staging } from './staging'
 
 export interface CsvTarget extends TableOptions {
@@ -44,14 +45,23 @@ export async function loadCsv(
   const name = tableName(target)
   staging.borrow(target.schema.sql, name)
   const known = target.schema.tables.find((table) => table.name === name)!.columns
-  const names = new Set(known.map((column) => column.name.toLowerCase()))
+  const names = known.map((column) => column.name)
   const isHeader = (cells: readonly string[]) =>
-    2 * cells.filter((cell) => names.has(cell)).length > cells.length
+    2 * cells.filter((cell) => indexOfName(names, cell) >= 0).length > cells.length
   let loader: RowLoader | undefined
   staging.db.run('BEGIN')
   for await (const batch of readTable(chunks, head, target, isHeader)) {
-    loader ??= new RowLoader(staging, name, columnsFor(batch.names, name, staging, names), target)
-    for (const { row, line } of batch.rows) await loader.add(row, line)
+    const given = batch.names.filter((each): each is string => Boolean(each))
+    loader ??= new RowLoader(staging, name, columnsFor(given, name, staging, names, target), target)
+    loader.namelessAt = batch.names.indexOf('')
+    for (const { row, line } of batch.rows) {
+      try {
+        await loader.add(row, line)
+      } catch (error) {
+        if (target.badLines === undefined) throw error
+        target.badLines.add(error)
+      }
+    }
   }
   staging.db.run('COMMIT')
   loader?.finish()
@@ -69,27 +79,27 @@ function tableName({ table, schema }: CsvTarget): string {
 }
 
 /**
- * Maps the file's column names to the table's columns, skipping generated and unnamed ones.
- * @param known The lower-case names of all the table's columns, including generated ones.
+ * Maps the file's column names to the table's columns, skipping generated ones.
+ * @param known The names of all the table's columns, including generated ones.
  */
 function columnsFor(
   given: readonly string[],
   table: string,
   staging: Staging,
-  known: ReadonlySet<string>,
+  known: readonly string[],
+  { layout = PLAIN_LAYOUT }: CsvTarget,
 ): Map<string, StagedColumn> {
   const columns = staging.columns(table)
   const found = new Map<string, StagedColumn>()
-  for (const name of given.filter((each) => each !== '')) {
-    if (!known.has(name.toLowerCase())) {
-      throw invalid(
-        `the file has a column ${abbreviate(name)}, but the table ${table} has only ${columns.map((each) => each.name).join(', ')}`,
-        'Rename the column or add it to the table. If the file has no row of names, give them with --columns.',
-      )
-    }
-    const column =
-      columns.find((each) => each.name === name) ??
-      columns.find((each) => each.name.toLowerCase() === name.toLowerCase())
+  const unknown = given.filter((name) => indexOfName(known, name) < 0)
+  if (unknown.length > 0) {
+    throw invalid(
+      `the file has a column ${abbreviate(unknown[0])}, but the table ${table} has only ${columns.map((each) => each.name).join(', ')}`,
+      `${layout.adviceOnUnknown(unknown)} ${COLUMNS_ADVICE}`,
+    )
+  }
+  for (const name of given) {
+    const column = columns.find((each) => each.name === known[indexOfName(known, name)])
     if (column === undefined) continue
     if ([...found.values()].includes(column)) throw invalid(`the file has the column ${name} twice`)
     found.set(name, column)
@@ -99,6 +109,8 @@ function columnsFor(
 }
 
 class RowLoader {
+  /** The position of the file's column without a name; -1 if there is none. */
+  namelessAt = -1
   private readonly insert: string
   private readonly statement: Statement
   /** The position of the INTEGER PRIMARY KEY among the values; -1 if there is none. */
@@ -130,23 +142,27 @@ class RowLoader {
     staging.givenColumns.set(asciiUpper(table), new Set([...names, ...key.map(({ name }) => name)]))
   }
 
-  async add(row: Readonly<Record<string, string>>, line: number): Promise<void> {
+  async add(row: CsvRow, line: number): Promise<void> {
     const values: SqlValue[] = []
     for (const [name, column] of this.columns) values.push(this.valueOf(row[name]!, column, line))
     if (row[''] !== undefined && !this.hasNameless) {
       this.hasNameless = true
       const example = `${abbreviate(row[''])} in line ${line}`
-      this.target.warnings.add(`A column without a name was left out, with values like ${example}.`)
+      this.target.warnings.add(
+        `A column without a name was left out, with values like ${example}. ` +
+          `--rename column${this.namelessAt + 1}=COLUMN imports it.`,
+      )
     }
     try {
       if (this.idAt >= 0) await this.number(values)
       this.statement.each(values)
     } catch (error) {
+      const advice = this.adviceOn(values)
       if (error instanceof CassioError && error.code === 'CASSIO_INVALID') {
-        throw invalid(`line ${line}: ${error.message}`, 'Nothing was imported. Correct the row.')
+        throw invalid(`line ${line}: ${error.message}`, `Nothing was imported. ${advice}`)
       }
       const hint = this.numbered && ` Rows without a key have got ${this.numbered.join(' to ')}.`
-      throw explainStaging(error, `line ${line}`, `Correct the row.${hint ?? ''}`)
+      throw explainStaging(error, `line ${line}`, `${advice}${hint ?? ''}`)
     }
   }
 
@@ -155,6 +171,18 @@ class RowLoader {
     this.target.warnings.add(
       `Rows without a key got numbers from ${this.numbered.join(' to ')}. Another import would add them again.`,
     )
+  }
+
+  private adviceOn(values: readonly SqlValue[]): string {
+    const given = [...this.columns.values()].map(({ name }) => name)
+    const key = this.staging
+      .columns(this.table)
+      .find(({ name, keyPosition }) => keyPosition > 0 && !given.includes(name))
+    if (this.hasNameless && this.idAt < 0 && key !== undefined) {
+      const flag = `--rename column${this.namelessAt + 1}=${key.name}`
+      return `If the column without a name is the key, add ${flag}.`
+    }
+    return this.target.layout?.adviceOnNull(values) ?? 'Correct the row.'
   }
 
   /** If the row has no id, gives it one above all ids in the cluster and in earlier rows. */
@@ -176,8 +204,15 @@ class RowLoader {
     this.numbered = [this.numbered?.[0] ?? id, id]
   }
 
-  private valueOf(cell: string, column: StagedColumn, line: number): SqlValue {
-    if (cell === '') return column.isNullable || affinityOf(column.type) !== 'TEXT' ? null : ''
+  private valueOf(cell: string | null, column: StagedColumn, line: number): SqlValue {
+    if (cell === null) return null
+    if (cell === '') {
+      const isText = !column.isNullable || this.target.layout?.flags.null
+      return isText && affinityOf(column.type) === 'TEXT' ? '' : null
+    }
+    const sign = signOfInfinity(cell)
+    // SQLite has no word for infinity, but reads a number beyond its range as one.
+    if (sign !== undefined && isForNumbers(column.type)) return `${sign}9e999`
     const hex = column.type === 'BLOB' ? BYTES.exec(cell)?.[1] : undefined
     if (hex !== undefined) return Buffer.from(hex, 'hex')
     const doubt = this.trusted.has(column) ? doubtAbout(cell, column.type) : undefined

@@ -58,6 +58,7 @@ function isDump(endings: readonly string[], head: string): boolean {
 }
 
 function refuseTableOptions(options: FileOptions, what: string): void {
+  options.layout?.refuseFor(what)
   const flag = (['into', 'columns', 'separator', 'trim'] as const).find((name) => options[name])
   if (flag !== undefined) throw invalid(`--${flag} is for CSV, but the file is ${what}`)
 }

@@ -1,9 +1,16 @@
 /** Reads the rows of a table from CSV as RFC 4180, cqlsh or DSBulk define it. */
 import type { BoundValue } from '@cassiopeia/cql'
 import { abbreviate, invalid } from '@cassiopeia/protocol'
+import {
+  COLUMNS_ADVICE,
+  type FileLayout,
+  indexOfName,
+  PLAIN_LAYOUT,
+  readAsValues,
+} from '../formats/file-layout'
 import { findHeader } from '../formats/find-header'
 import { type ParsedRow, parseRows, SPACES_BEFORE } from '../formats/read-csv'
-import { type FileColumn, hasOnlyStatics, indexOfName, isKey } from './find-table'
+import { type FileColumn, hasOnlyStatics, isKey } from './find-table'
 import { ROUNDED_ADVICE, type Spelling } from './read-scalar'
 import { located, readValue } from './read-value'
 import { needsApostrophe, ROUNDED } from './write-rows'
@@ -13,6 +20,7 @@ export interface RowReading extends Spelling {
   /** The columns of a CSV file, in its order. `-` leaves one out. */
   readonly columns?: readonly string[] | undefined
   readonly trim?: boolean | undefined
+  readonly layout?: FileLayout | undefined
 }
 
 export interface FileRow {
@@ -32,26 +40,29 @@ export async function* csvRows(
   columns: readonly FileColumn[],
   reading: RowReading,
 ): AsyncGenerator<FileRow> {
-  const { format, warnings } = reading
+  const { format, warnings, layout = PLAIN_LAYOUT } = reading
+  const { header: hasHeader } = layout.flags
   const names = columns.map(({ name }) => name)
-  const given = reading.columns ?? (format === 'cqlsh' ? names : undefined)
-  const hasKey = (cells: readonly string[]) => cells.some((c) => indexOfName([names[0]!], c) === 0)
+  const given = reading.columns ?? (format === 'cqlsh' && !hasHeader ? names : undefined)
+  const hasKey = (cells: readonly string[]) =>
+    layout.renamed(cells).some((c) => indexOfName([names[0]!], c) === 0)
   const separator = reading.separator ?? (format === 'cqlsh' ? ',' : undefined)
   const start = findHeader(head, separator, given ? undefined : hasKey)
-  const layout = new CsvLayout(columns, {
+  const reader = new CellReader(columns, {
     ...reading,
+    layout,
     separator: start.separator,
     marks: new Set(),
   })
-  if (given !== undefined) layout.setNames(given, '--columns')
+  if (given !== undefined) reader.setNames(given, '--columns')
   if (format === 'cqlsh') {
     warnings.add('cqlsh writes empty text as null, and by default rounds floats and doubles.')
   }
   let header: string | undefined
-  for await (const row of parseRows(chunks, start, reading, layout.hasBackslashes ? '\\' : '"')) {
+  for await (const row of parseRows(chunks, start, reading, reader.hasBackslashes ? '\\' : '"')) {
     const { cells, raw } = row
     const place = `line ${row.line}`
-    const isBlank = cells.every((cell) => (layout.hasBackslashes ? cell : cell.trim()) === '')
+    const isBlank = cells.every((cell) => (reader.hasBackslashes ? cell : cell.trim()) === '')
     if (isBlank && !raw.includes('"')) continue
     if (header === undefined) {
       header = ''
@@ -59,27 +70,27 @@ export async function* csvRows(
       const isName = (cell: string, at: number) => indexOfName(expected(at), cell) >= 0
       const matches = cells.filter(isName).length
       const named = reading.columns?.filter((name) => name !== '-') ?? cells
-      if (given !== undefined && matches > 0 && matches < named.length && format !== 'cqlsh') {
+      const isHeader = given === undefined || hasHeader || matches >= named.length
+      if (!isHeader && matches > 0 && format !== 'cqlsh') {
         throw invalid(
           `${place} has only some of the names in --columns`,
-          'Correct it, or remove it.',
+          'Add --header to skip this row.',
         )
       }
-      if (given === undefined || matches >= named.length) {
+      if (isHeader) {
         header = raw
-        if (reading.columns === undefined) layout.setNames(cells, place)
+        if (reading.columns === undefined) reader.setNames(cells, place)
         continue
       }
-      if (reading.columns)
-        warnings.add(`The first row, in ${place}, was read as values, not names.`)
+      if (reading.columns) warnings.add(readAsValues(place))
     }
     if (raw === header) warnings.add('A line that repeats the column names was read as a row.')
-    yield { place, values: () => layout.valuesOf(row) }
+    yield { place, values: () => reader.valuesOf(row) }
   }
 }
 
 /** Turns the cells of a CSV file into the values of a table's columns. Pure. */
-class CsvLayout {
+class CellReader {
   readonly hasBackslashes: boolean
   /** Matches a cell and its separator in the raw row, since the parser does not report quotes. */
   private readonly rawCell: RegExp
@@ -89,7 +100,10 @@ class CsvLayout {
 
   constructor(
     private readonly columns: readonly FileColumn[],
-    private readonly reading: RowReading & { readonly separator: string },
+    private readonly reading: RowReading & {
+      readonly separator: string
+      readonly layout: FileLayout
+    },
   ) {
     this.hasBackslashes = reading.format === 'cqlsh' || reading.format === 'dsbulk'
     const ends = `\\u${reading.separator.charCodeAt(0).toString(16).padStart(4, '0')}\\r\\n`
@@ -102,16 +116,36 @@ class CsvLayout {
   setNames(given: readonly string[], place: string): void {
     const names = this.columns.map(({ name }) => name)
     if (given[1]?.startsWith(' ')) this.reading.warnings.add(SPACES_BEFORE)
-    this.targets = given.map((name) => {
-      const at = indexOfName(names, this.withoutApostrophe(name))
+    const { layout, warnings } = this.reading
+    const unknown: string[] = []
+    const renamed = layout.namesOf(
+      given.map((name) => this.withoutApostrophe(name)),
+      place,
+    )
+    this.targets = renamed.map((name) => {
+      if (name === null) return -1
+      const at = indexOfName(names, name)
       if (at >= 0 || name === '-') return at
-      if (name.trim() === '') return undefined
-      throw invalid(
-        `${place}: ${abbreviate(name)} is not one of the columns ${names.join(', ')}`,
-        "Rename it in the file, or list the file's columns with --columns, where - leaves " +
-          "one out. For a file of cqlsh's COPY, add --format cqlsh.",
-      )
+      if (name.trim() !== '') unknown.push(name.trim())
+      return undefined
     })
+    if (unknown.length > 0) {
+      throw invalid(
+        `${place}: ${abbreviate(unknown[0])} is not one of the columns ${names.join(', ')}`,
+        `${layout.adviceOnUnknown(unknown)} ${COLUMNS_ADVICE} ` +
+          "For a file of cqlsh's COPY, add --format cqlsh.",
+      )
+    }
+    // pandas and R write their index first, without a name. Usually it only numbers the rows.
+    if (this.targets[0] === undefined) {
+      const key = this.columns.find((column, at) => isKey(column) && !this.targets.includes(at))
+      if (key !== undefined) {
+        const problem = `${place}: column 1 has no name, and no column is named ${key.name}`
+        throw invalid(problem, `If column 1 has these values, add --rename column1=${key.name}.`)
+      }
+      this.targets[0] = -1
+      warnings.add('Column 1 has no name, and was left out. --rename column1=COLUMN imports it.')
+    }
     const twice = names.find((_, at) => this.targets.indexOf(at) !== this.targets.lastIndexOf(at))
     if (twice !== undefined) throw invalid(`${place}: ${twice} is given twice`)
   }
@@ -120,8 +154,14 @@ class CsvLayout {
     const { columns, targets, reading } = this
     const cells = this.cellsOf(row)
     const isShort = targets.some((target, at) => target !== undefined && at >= cells.length)
-    const hasSurplus = cells.some((cell, at) => cell && targets[at] === undefined)
-    if (hasSurplus || (isShort && this.hasBackslashes)) {
+    const nameless = cells.findIndex((cell, at) => cell && targets[at] === undefined) + 1
+    if (nameless > 0 && nameless <= targets.length) {
+      const advice =
+        `Use --omit column${nameless}, or --rename column${nameless}=COLUMN. ` +
+        'Or put quotes around values with separators.'
+      throw invalid(`column ${nameless} has a value, but no name`, advice)
+    }
+    if (nameless > 0 || (isShort && this.hasBackslashes)) {
       const named = targets.filter((target) => target !== undefined).length
       const advice = 'Put quotes around values with separators, or check --separator and --columns.'
       throw invalid(`there are ${cells.length} values for ${named} named columns`, advice)
@@ -138,7 +178,7 @@ class CsvLayout {
         if (cell !== null && ROUNDED.test(cell)) this.checkRounded(columns[target]!, cell, row)
         values[target] = cell === null ? null : readValue(type, cell, reading, true)
       } catch (error) {
-        throw located(name, error)
+        throw located(name, error, reading.layout.adviceOnNull([cell]))
       }
     })
     if (reading.format !== 'cqlsh' || hasOnlyStatics(columns, values)) return values
@@ -160,9 +200,9 @@ class CsvLayout {
     this.reading.warnings.add(`Line ${line}: ${column.name}: ${problem} in a spreadsheet.`)
   }
 
-  /** An empty cell is null, unless it has quotes. */
+  /** An empty cell is null, unless it has quotes or `--null` names another text. */
   private cellsOf({ cells, raw }: ParsedRow): (string | null)[] {
-    const { format, separator } = this.reading
+    const { format, separator, layout, warnings } = this.reading
     if (format === undefined && /\\["\\nrtx]/.test(raw)) {
       throw invalid('a backslash may be an escape, or a part of the text', FORMAT_ADVICE)
     }
@@ -173,7 +213,8 @@ class CsvLayout {
         throw invalid('text follows a closing quote', 'Double the quotes inside quoted values.')
       }
       const inQuotes = match[1]
-      if (cell === '') return inQuotes ?? null
+      if (inQuotes === undefined && layout.isNull(cell, warnings)) return null
+      if (cell === '') return layout.flags.null ? '' : (inQuotes ?? null)
       if (format !== 'cqlsh') return this.withoutApostrophe(cell)
       // cqlsh escapes controls and backslashes, and Python's CSV writer escapes the result again.
       // Before Python 3.10 that writer put quotes around a cell with a backslash instead.

@@ -65,20 +65,6 @@ export function tokenOfRow({ columns }: FileTable, values: readonly unknown[]): 
   return tokenOf(joinPartitionKey(key as Buffer[]))
 }
 
-/** Finds a name as a file spells it: `Unit Price` means `unit_price`, unless that is ambiguous. */
-export function indexOfName(names: readonly string[], given: string): number {
-  const exact = names.indexOf(given)
-  if (exact >= 0) return exact
-  const bare = given.trim().replace(/^"(.*)"$/, '$1')
-  const plain = (name: string) =>
-    name
-      .normalize()
-      .toLowerCase()
-      .replace(/[\s-]+/g, '_')
-  const alike = names.filter((name) => plain(name) === plain(bare))
-  return names.indexOf(alike.length === 1 ? alike[0]! : bare)
-}
-
 /** Whether the values are those of a partition that has static columns, but no row. */
 export function hasOnlyStatics(
   columns: readonly FileColumn[],

@@ -22,6 +22,7 @@ import { invalid } from '@cassiopeia/protocol'
 import { RequestWindow } from '../cassandra/request-window'
 import { retryPolicyOf } from '../cassandra/table-side'
 import { KeySet } from '../common/key-set'
+import { type BadLines, unlessBad } from '../formats/bad-lines'
 import { type CheckpointFile, type ImportCheckpoint, ImportChecksums } from '../import/checkpoint'
 import { PartialImportError } from '../import/run-import'
 import type { FileRow } from './csv-rows'
@@ -45,6 +46,7 @@ const REQUESTS_MAX = 128
 
 export interface RowImportOptions {
   readonly isDry: boolean
+  readonly badLines?: BadLines | undefined
   readonly ttlSeconds: number | undefined
   readonly state: CheckpointFile | undefined
   /** What an interrupted run has imported. */
@@ -71,7 +73,7 @@ interface Batch {
 export async function importRows(
   transfer: TableTransfer,
   source: RowSource,
-  { isDry, ttlSeconds, state, skip }: RowImportOptions,
+  { isDry, ttlSeconds, state, skip, badLines }: RowImportOptions,
 ): Promise<RowImportTotals> {
   const { table, signal, onProgress } = transfer
   if (table.columns.some(({ type }) => type.kind === 'counter')) {
@@ -93,7 +95,8 @@ export async function importRows(
   try {
     for await (const row of source.rows) {
       signal.throwIfAborted()
-      const bytes = writer.add(row, count < skipped)
+      const [bytes] = unlessBad(badLines, () => writer.add(row, count < skipped))
+      if (bytes === undefined) continue
       sums.add(bytes, '', undefined)
       if (++count === skipped && !sums.agreesWith(skip!)) throw changed()
       if (count <= skipped) {

@@ -4,14 +4,17 @@ import { basename, join } from 'node:path'
 import type { Readable } from 'node:stream'
 import { invalid } from '@cassiopeia/protocol'
 import { openInput } from '../common/open-input'
+import { PLAIN_LAYOUT } from '../formats/file-layout'
 import { CommentFilter, ELEMENT_BYTES_MAX } from '../formats/json-text'
 import { wholeLines } from '../formats/read-export'
 import { guessFormat } from '../formats/read-records'
 import { withHead } from '../formats/text-chunks'
 import { csvRows, type FileRow, type RowReading } from './csv-rows'
 import type { FileColumn } from './find-table'
-import type { Spelling } from './read-scalar'
 import { located, ValueReader } from './read-value'
+
+/** Matches JSON objects, but hardly a CSV row that begins with a map. */
+const JSON_OBJECTS = /^[\s[]*\{(?:\s*\n\s*"|\s*".*[}\]],?\s*(?:\n|$))/
 
 export interface RowSource {
   readonly rows: AsyncIterable<FileRow>
@@ -58,6 +61,7 @@ export async function openRows(
         throw file === path ? error : located(name, error)
       }
     }
+    reading.layout?.noteUnseen(reading.warnings)
   }
   return { rows: rows(), share: () => (total === 0 ? undefined : bytesRead() / total) }
 }
@@ -77,6 +81,12 @@ export function readRows(
   const read = (text: AsyncIterable<Buffer>, head: string): AsyncIterable<FileRow> => {
     const { format } = reading
     const isCsv = format === 'csv' || format === 'cqlsh' || reading.columns !== undefined
+    if (reading.columns !== undefined && format === undefined && JSON_OBJECTS.test(head)) {
+      throw invalid(
+        '--columns is for CSV, but the file is JSON',
+        'Use --rename OLD=NEW, or --omit NAMES.',
+      )
+    }
     if (head.trim() === '') reading.warnings.add('The file is empty.')
     if (format === 'json' || (!isCsv && guessFormat(head) === 'json')) {
       return jsonRows(text, columns, { ...reading, format: format ?? 'json' })
@@ -95,8 +105,10 @@ export function readRows(
 async function* jsonRows(
   chunks: AsyncIterable<Buffer>,
   columns: readonly FileColumn[],
-  spelling: Spelling,
+  reading: RowReading,
 ): AsyncGenerator<FileRow> {
+  const { layout = PLAIN_LAYOUT } = reading
+  layout.refuseFor('JSON', ['header', 'null'])
   const [names, types] = [columns.map(({ name }) => name), columns.map(({ type }) => type)]
   const comments = new CommentFilter()
   // Each pattern passes over the text up to the next character that matters.
@@ -118,7 +130,7 @@ async function* jsonRows(
       } else if (symbol === '}' && depth > 0) {
         if (--depth > 0) continue
         const raw = begun + text.slice(from, at)
-        const values = () => new ValueReader(raw, spelling).fields(names, types)
+        const values = () => new ValueReader(raw, reading).fields(names, types, undefined, layout)
         yield { place: `line ${firstLine}${arrays > 0 ? `, element ${++elements}` : ''}`, values }
       } else if (symbol === '[' || symbol === ']') arrays += symbol === '[' ? 1 : -1
       else if (symbol !== ' ') {

@@ -4,6 +4,7 @@
  */
 import { checkValue, type NativeType, parseDate, parseNative, readFloating } from '@cassiopeia/cql'
 import { abbreviate, invalid } from '@cassiopeia/protocol'
+import { signOfInfinity } from '../formats/file-layout'
 import type { InputWarnings } from '../formats/input-warnings'
 
 export interface Spelling {
@@ -77,7 +78,12 @@ function respelled(
       if (/\de\+?\d+$/i.test(text)) throw refusal(text, 'may have lost digits', ROUNDED_ADVICE)
       return (isCell ? plainNumber(text, spelling, true) : text).replace(/(?<=\d)\.0*$/, '')
     case 'float':
-    case 'double':
+    case 'double': {
+      const sign = signOfInfinity(text)
+      if (sign !== undefined) return `${sign}Infinity`
+      if (/^nan$/i.test(text)) return 'NaN'
+      return isCell ? plainNumber(text, spelling, false) : text
+    }
     case 'decimal':
       return isCell ? plainNumber(text, spelling, false) : text
     case 'inet':

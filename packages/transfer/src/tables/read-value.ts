@@ -15,12 +15,16 @@ import {
   type Value,
 } from '@cassiopeia/cql'
 import { abbreviate, invalid } from '@cassiopeia/protocol'
-import { indexOfName } from './find-table'
+import { type FileLayout, indexOfName } from '../formats/file-layout'
 import { readScalar, type Spelling } from './read-scalar'
 import { isNative } from './write-rows'
 
 const STRING = /"[^"\\]*(?:\\.[^"\\]*)*"|'[^']*(?:''[^']*)*'/y
 const WORD = /blob_as_\w+\(\w+\)|\d\d:\d\d:\d\d[.\d]*|[^,:()[\]{}"'\n]*/y
+/** Matches the text up to the next quote, comma or bracket. */
+const PLAIN_TEXT = /[^"',[\]{}]*/y
+/** The most unknown fields of a row that one error names. */
+const UNKNOWN_FIELDS_MAX = 50
 const CLOSING: Readonly<Record<string, string>> = { '[': ']', '{': '}', '(': ')' }
 
 /** Elements are counted while they are read, because each takes far more memory than its text. */
@@ -44,9 +48,9 @@ export function readValue(
 }
 
 /** Adds a line's number or a column's name to an error in the input. */
-export function located(place: string, error: unknown): Error {
+export function located(place: string, error: unknown, betterAdvice?: string): Error {
   const { message, advice } = error as Error & { advice?: string }
-  return invalid(`${place}: ${message}`, advice)
+  return invalid(`${place}: ${message}`, betterAdvice ?? advice)
 }
 
 export class ValueReader {
@@ -101,14 +105,33 @@ export class ValueReader {
     return collectionValue(type, items as Buffer[])
   }
 
-  /** Reads an object. The fields that it lacks are undefined. */
-  fields(names: readonly string[], types: readonly CqlType[], tally?: Tally): BoundValue[] {
+  /**
+   * Reads an object. The fields that it lacks are undefined.
+   * @param layout Given for a whole row, and not for a user type within it.
+   */
+  fields(
+    names: readonly string[],
+    types: readonly CqlType[],
+    tally?: Tally,
+    layout?: FileLayout,
+  ): BoundValue[] {
     const values: BoundValue[] = names.map(() => undefined)
+    const unknown: string[] = []
+    const refusal = () =>
+      invalid(
+        `${abbreviate(unknown[0])} is not one of ${names.join(', ')}`,
+        layout?.adviceOnUnknown(unknown),
+      )
     this.forEachItem(() => {
-      const name = this.string() ?? this.take(WORD)!
+      const given = this.string() ?? this.take(WORD)!
       this.expect(':')
+      const name = layout ? layout.nameOf(given) : given
+      if (name === null) return this.skipValue()
       const at = indexOfName(names, name)
-      if (at < 0) throw invalid(`${abbreviate(name)} is not one of ${names.join(', ')}`)
+      if (at < 0) {
+        if (unknown.push(name) === UNKNOWN_FIELDS_MAX || !layout) throw refusal()
+        return this.skipValue()
+      }
       if (values[at] !== undefined) throw invalid(`${names[at]} is given twice`)
       try {
         values[at] = this.value(types[at]!, tally)
@@ -116,6 +139,7 @@ export class ValueReader {
         throw located(names[at]!, error)
       }
     })
+    if (unknown.length > 0) throw refusal()
     return values
   }
 
@@ -128,6 +152,20 @@ export class ValueReader {
   expected(what: string): Error {
     const rest = this.text.slice(this.at)
     return invalid(`expected ${what}, but found ${rest === '' ? 'the end' : abbreviate(rest)}`)
+  }
+
+  /** Passes over a JSON value of any type, without building it. */
+  private skipValue(): void {
+    for (let depth = 0; ; ) {
+      this.take(PLAIN_TEXT)
+      if (this.string() !== undefined) continue
+      const symbol = this.peek()
+      if (symbol === undefined) throw this.expected('a closing bracket')
+      if (CLOSING[symbol] !== undefined) depth++
+      else if (depth === 0) return
+      else if (symbol !== ',') depth--
+      this.at++
+    }
   }
 
   private forEachItem(read: () => void): void {

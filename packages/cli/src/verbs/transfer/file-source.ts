@@ -1,7 +1,9 @@
 import { processClock } from '@cassiopeia/env'
 import { invalid, readKeyNotation } from '@cassiopeia/protocol'
 import {
+  BadLines,
   CheckpointFile,
+  checkJsonElements,
   checkTail,
   type ExportHeader,
   FILE_FORMATS,
@@ -14,13 +16,15 @@ import {
 } from '@cassiopeia/transfer'
 import { parseTypedValue, VALUE_TYPES } from '../keys/typed-value'
 import type { VerbCall, VerbInput } from '../verb'
-import { columnsOf, separatorOf } from './table-flags'
+import { columnsOf, layoutOf, separatorOf } from './table-flags'
 
 /**
  * The source of an import, such as a file. It only reads. `ImportJob` writes the entries to the
  * cluster, counts them, shows the progress, and continues after an interruption.
  */
 export interface ImportSource {
+  /** In a dry run, collects the rows that cannot be read. */
+  readonly badLines?: BadLines | undefined
   /** All entries, in the same order in every run. Call this only once. */
   records(): RecordBatches
   /** The fraction that has been read, from 0 to 1; undefined if the size is unknown. */
@@ -42,6 +46,7 @@ export interface ImportSource {
 
 /** Reads the entries of a file or of standard input: an export, CSV or JSON. */
 export class FileSource implements ImportSource {
+  readonly badLines: BadLines | undefined
   private header: ExportHeader | undefined
   private readonly reading: ReadOptions
 
@@ -52,10 +57,18 @@ export class FileSource implements ImportSource {
     keyspace: string | undefined,
   ) {
     const as = input.choice('as', VALUE_TYPES)
+    this.badLines = input.flag('dry-run') ? new BadLines() : undefined
     this.reading = {
+      badLines: this.badLines,
+      layout: layoutOf(input),
       keyColumn: input.text('key'),
       valueColumn: input.text('value'),
-      parseValue: as && ((text) => parseTypedValue(text, as)),
+      parseValue:
+        as &&
+        ((text) => {
+          if (as === 'json') checkJsonElements(text)
+          return parseTypedValue(text, as)
+        }),
       format: input.choice('format', FILE_FORMATS),
       trim: input.flag('trim'),
       warnings: new InputWarnings(),
@@ -108,6 +121,7 @@ export class FileSource implements ImportSource {
     // A checkpoint is used only if it was written with the same options. `trim` and `columns` are
     // added only if given, so that checkpoints from older releases still match.
     if (trim || columns !== undefined) how.push(trim, columns)
+    if (this.reading.layout?.given()) how.push(this.reading.layout.flags)
     const prefix = input.text('prefix') ?? ''
     const withStamps = input.flag('stamps')
     const terms = JSON.stringify([clusterId, prefix, withStamps, input.durationMs('ttl'), how])

@@ -1,6 +1,7 @@
 import { VALUE_TYPES } from '../keys/typed-value'
 import type { Verb } from '../verb'
 import { CASSANDRA_OPTIONS } from './cassandra-options'
+import { LAYOUT_OPTIONS } from './layout-options'
 
 export const importVerb: Verb = {
   name: 'import',
@@ -33,7 +34,7 @@ export const importVerb: Verb = {
     { name: 'skip-fences', summary: 'write the keys of an export without their fences' },
     { name: 'verify', summary: 'compare the file with the cluster, and write nothing' },
     { name: 'extra', summary: 'with --verify: also list keys that only the cluster has' },
-    { name: 'dry-run', summary: 'only read the file, and write nothing' },
+    { name: 'dry-run', summary: 'only read the file and list its bad rows; write nothing' },
     { name: 'resume', summary: 'continue an interrupted import of this file' },
     { name: 'unchecked', summary: 'accept an export that is cut off or was changed' },
     {
@@ -60,6 +61,7 @@ export const importVerb: Verb = {
       value: 'NAMES',
       summary: 'column names, for a table without a row of names: id,name,price',
     },
+    ...LAYOUT_OPTIONS,
     { name: 'trim', summary: 'remove spaces around keys, and around the texts of a row' },
     {
       name: 'separator',

@@ -120,7 +120,9 @@ class ImportJob {
     // The client's first map may be an old one. It counts only if it has chosen the checkpoint.
     let firstPlace = skip === undefined ? undefined : place
     const { signal, ...writeRequest } = request
-    const totals = await runImport(client, source.records(), {
+    const { badLines } = source
+    const importing = runImport(client, source.records(), {
+      badLines,
       request: writeRequest,
       skip,
       hasUniqueKeys: () => source.isCopy(),
@@ -138,7 +140,8 @@ class ImportJob {
       onFirstKey: () => {
         if (!isDry) firstPlace ??= placeOf(call)
       },
-    }).catch((error: unknown) => {
+    })
+    const totals = await (badLines?.report(importing) ?? importing).catch((error: unknown) => {
       if (!(error instanceof PartialImportError)) throw error
       throw explainPartial(error.cause, renderKeys(error.imported), state)
     })

@@ -1,5 +1,6 @@
 import { invalid } from '@cassiopeia/protocol'
-import { SEPARATORS } from '@cassiopeia/transfer'
+import { FileLayout, SEPARATORS } from '@cassiopeia/transfer'
+import type { VerbInput } from '../verb'
 
 /**
  * Parses `--separator`.
@@ -12,6 +13,22 @@ export function separatorOf(text: string | undefined): string | undefined {
   throw invalid(
     `--separator must be one character, or one of ${Object.keys(SEPARATORS).join(', ')}`,
   )
+}
+
+/** Parses the flags in `LAYOUT_OPTIONS`. A backslash before a comma makes it a part of a name. */
+export function layoutOf(input: VerbInput): FileLayout {
+  const listOf = (flag: string) =>
+    input
+      .text(flag)
+      ?.split(/(?<!\\),/)
+      .map((item) => item.replaceAll('\\,', ',').trim())
+  const rename = listOf('rename')?.map((pair): [string, string] => {
+    const [, from, to] = /^(.+?)\s*=\s*([^=]+)$/s.exec(pair) ?? []
+    if (from !== undefined) return [from, to!]
+    throw invalid('--rename needs OLD=NEW, separated by commas: _id=id,title=name')
+  })
+  const header = input.flag('header') || undefined
+  return new FileLayout({ header, null: input.text('null'), omit: listOf('omit'), rename })
 }
 
 export function columnsOf(text: string | undefined): string[] | undefined {
