@@ -39,7 +39,7 @@ export class Skipper {
 
   async skip(ms: number): Promise<void> {
     if (!(ms >= 0 && ms <= SKIP_MS_MAX)) {
-      throw new RangeError(`skip takes from 0 to ${SKIP_MS_MAX} ms, not ${ms}`)
+      throw new RangeError(`skip takes milliseconds, from 0 to 1,000 years, not ${ms}`)
     }
     const { simulation } = this
     if (ms <= SIMULATED_MS_MAX) return simulation.advance(ms)
