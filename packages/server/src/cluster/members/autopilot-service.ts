@@ -85,6 +85,7 @@ export class Autopilot {
       isLive: (id) => view.isLive(view.seatOf(id)),
       isHeard: (id) => !view.suspected[view.seatOf(id)],
       isDamaged: (id) => readProblems(loads.of(id)?.problems).some(isDamage),
+      isRefused: (request) => this.trials.get(nameOf({ request }))?.refusal !== undefined,
     })
   }
 
@@ -154,6 +155,6 @@ function isDamage({ kind }: Problem): boolean {
   return kind === 'data-damaged'
 }
 
-function nameOf({ request = {} }: Decision): string {
+function nameOf({ request = {} }: Pick<Decision, 'request'>): string {
   return JSON.stringify(request)
 }

@@ -50,6 +50,8 @@ export interface AutopilotFacts {
   isHeard(id: string): boolean
   /** Whether the member's last report says that some of its data is damaged. */
   isDamaged(id: string): boolean
+  /** Whether the planner has refused this request. */
+  isRefused(request: MembersRequest): boolean
 }
 
 export interface Decision extends AutomaticChange {
@@ -94,7 +96,8 @@ export class AutopilotCore {
     const isTaken = ({ address }: Machine) =>
       asking.some((each) => each.address === address && !each.isHeld)
     const removable = dead.filter((each) => each.role === 'joined' || !isTaken(each))
-    return [...this.shares(machines, asking), ...this.removals(map, machines, removable, outage)]
+    const shares = this.shares(machines, asking, facts)
+    return [...shares, ...this.removals(map, machines, removable, outage)]
   }
 
   /** Whether the leader may have missed heartbeats, because it is new or was paused. */
@@ -167,7 +170,11 @@ export class AutopilotCore {
     return `it is the last node of rack ${machine.rack}, so replicas would share a rack: add a node there`
   }
 
-  private shares(machines: readonly Machine[], asking: readonly Machine[]): Decision[] {
+  private shares(
+    machines: readonly Machine[],
+    asking: readonly Machine[],
+    facts: AutopilotFacts,
+  ): Decision[] {
     const blocked: Decision[] = []
     const heirs: Machine[] = []
     const newcomers: Machine[] = []
@@ -190,9 +197,12 @@ export class AutopilotCore {
         machines.filter((each) => batch.some(({ address }) => address === each.address)),
       ).request
     const add = (batch: readonly Machine[]) => ({ add: batch.map(({ id }) => id) })
+    // One node with a small disk must not keep the others from their shares.
+    const singles = newcomers.length > 1 && facts.isRefused(add(newcomers)) ? newcomers : []
     return [
       ...this.together('replace', heirs, false, replace),
       ...this.together('add', newcomers, areMoreComing, add),
+      ...singles.flatMap((machine) => this.together('add', [machine], false, add)),
       ...blocked,
     ]
   }

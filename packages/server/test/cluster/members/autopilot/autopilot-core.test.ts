@@ -58,9 +58,10 @@ function decide(first: string, periods: readonly Period[]): string[] {
     const isHeard = (id: string) => !down.split(' ').includes(id)
     const isLive = (id: string) => isHeard(id) && !unreached.split(' ').includes(id)
     const isDamaged = (id: string) => id === more.damaged
+    const facts = { term, isLive, isHeard, isDamaged, isRefused: () => false }
     const endMs = nowMs + s * 1_000
     for (; !isPaused && nowMs <= endMs; nowMs += 1_000) {
-      words = core.next(map, { nowMs, term, isLive, isHeard, isDamaged }).map((each) => {
+      words = core.next(map, { ...facts, nowMs }).map((each) => {
         const { action, nodes, inMs, obstacle, request } = each
         if (request === undefined) return `no ${action} ${nodes}: ${obstacle}`
         return `${JSON.stringify(request).replace(/["{}[\]]/g, '')} in ${inMs! / 1_000}`

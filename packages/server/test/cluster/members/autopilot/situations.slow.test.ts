@@ -167,3 +167,15 @@ deepTest('autopilot: a lane returns empty, then its whole machine: both are repl
   await untilRoles(cluster, '1 2 3 3')
   await expectKeys()
 })
+
+deepTest('autopilot: one of two new nodes has too small a disk: the other gets its share', () =>
+  withCluster({ nodes: 1, node: { ...node, replicationFactor: 1 }, tuning }, async (cluster) => {
+    const expectKeys = await fill(cluster)
+    const starts = [cluster.startNewcomer(ADD), cluster.startNewcomer(ADD)]
+    cluster.machine(1).disk.freeBytes = () => 100_000
+    await cluster.run(Promise.all(starts))
+    await untilRoles(cluster, '1 2j 3')
+    await untilObstacle(cluster, /2.invalid:9000 would need/)
+    await expectKeys()
+  }),
+)
