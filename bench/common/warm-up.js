@@ -13,9 +13,12 @@ const TURN_SECONDS_MIN = 15
 const SPAN = 3
 const FALL_MAX = 0.05
 
+/** @typedef {{ micros: number[], isWarm: boolean }} Warmth */
+
+/** @param {number[]} values */
 const sumOf = (values) => values.reduce((sum, value) => sum + value, 0)
 
-/** @param micros The processor time for a call in successive windows of the same load. */
+/** @param {number[]} micros The processor time for a call in successive windows of the same load. */
 function hasStoppedFalling(micros) {
   if (micros.length < 2 * SPAN) return false
   const [earlier, last] = [micros.slice(-2 * SPAN, -SPAN), micros.slice(-SPAN)].map(sumOf)
@@ -24,21 +27,31 @@ function hasStoppedFalling(micros) {
 
 /**
  * Repeats a window of load until the server is warm, or `windowsMax` times.
- * @param window Runs the load once, and resolves to the server's microseconds for a call.
- * @returns the `micros` of each window, and `isWarm`.
+ * @param {() => Promise<number>} window Runs the load once, and resolves to the server's
+ *   microseconds for a call.
+ * @param {number} windowsMax
+ * @returns {Promise<Warmth>} with the `micros` of each window.
  */
 async function warmUp(window, windowsMax) {
+  /** @type {number[]} */
   const micros = []
   while (micros.length < windowsMax && !hasStoppedFalling(micros)) micros.push(await window())
   return { micros, isWarm: hasStoppedFalling(micros) }
 }
 
-/** Whether a report may give a ratio against a peer, after this warm-up and turns of `seconds`. */
+/**
+ * Whether a report may give a ratio against a peer, after this warm-up and turns of `seconds`.
+ * @param {Warmth | undefined} warmth
+ * @param {number} seconds
+ */
 function allowsRatio(warmth, seconds) {
   return warmth?.isWarm === true && seconds >= TURN_SECONDS_MIN
 }
 
-/** Describes a result of `warmUp` for a report. */
+/**
+ * Describes a result of `warmUp` for a report.
+ * @param {Warmth} warmth
+ */
 function warmUpText({ micros, isWarm }) {
   return `${micros.map(number).join(' → ')} µs (${isWarm ? 'warm' : 'not shown warm'})`
 }

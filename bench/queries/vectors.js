@@ -21,15 +21,36 @@ const { loadVectors, trueNeighbours } = require('./embeddings/data')
 const { KEYSPACE, SERVER_FLAGS, withTableServers } = require('./tables/servers')
 const { callFor, fairRatioOf, takeTurns, warmUpServer, warmthParagraph } = require('./tables/turns')
 
+/**
+ * @typedef {object} Server
+ * @property {'cassio' | 'cassandra'} name
+ * @property {number[]} pids
+ * @property {(definition: string) => Promise<void>} createTable
+ * @property {(text: string, values: Buffer[], level?: number) => Promise<{ rows: Buffer[][] }>} execute
+ */
+/**
+ * @typedef {object} System
+ * @property {Server['name']} name
+ * @property {number} insertMicros
+ * @property {import('../common/warm-up').Warmth} warmth
+ * @property {number[]} recalls For each filter.
+ * @property {number[][]} micros For each filter and round.
+ */
+/** @typedef {{ name: string, where: string, band?: number }} Filter */
+
 const { nodes: _, ...ONE_NODE_FLAGS } = SERVER_FLAGS
-const flags = readFlags({
-  ...ONE_NODE_FLAGS,
-  count: { type: 'string', default: '100000' },
-  dimensions: { type: 'string', default: '384' },
-  similarity: { type: 'string', default: 'cosine' },
-  checked: { type: 'string', default: '200' },
-  small: { type: 'boolean', default: false },
-})
+/** @typedef {import('../common/types').Flags<keyof typeof ONE_NODE_FLAGS | 'count' | 'dimensions' | 'similarity' | 'checked'>} Flags */
+
+const flags = /** @type {Flags} */ (
+  readFlags({
+    ...ONE_NODE_FLAGS,
+    count: { type: 'string', default: '100000' },
+    dimensions: { type: 'string', default: '384' },
+    similarity: { type: 'string', default: 'cosine' },
+    checked: { type: 'string', default: '200' },
+    small: { type: 'boolean', default: false },
+  })
+)
 const SMALL = { count: 2_000, checked: 20, rounds: 1, seconds: 0.2, 'windows-max': 0 }
 if (flags.small) Object.assign(flags, SMALL, { systems: 'cassio' })
 
@@ -42,7 +63,9 @@ const TABLE = `${KEYSPACE}.vectors`
 const NAMES = { cassio: 'Cassiopeia', cassandra: 'Cassandra' }
 /** Of each 1,000 rows, this many are in the bands 0, 1, 2 and so on. */
 const BANDS = [500, 100, 10, 1, 389].flatMap((rows, band) => Array(rows).fill(band))
+/** @param {number} row */
 const bandOf = (row) => BANDS[row % BANDS.length]
+/** @type {Filter[]} */
 const FILTERS = [
   { name: 'none', where: '' },
   ...[50, 10, 1, 0.1].map((share, band) => {
@@ -54,31 +77,46 @@ const FILTERS = [
 const { similarity } = flags
 const [count, dimensions] = [Number(flags.count), Number(flags.dimensions)]
 const data = loadVectors({ count, dimensions, similarity, isSmall: flags.small })
+/** @param {Float32Array | Int32Array} numbers */
 const bytesOf = (numbers) => Buffer.from(new Uint8Array(numbers.buffer)).swap32()
 const queries = data.queries.map(bytesOf)
 
-/** Returns the processor time for an insert. */
+/**
+ * Returns the processor time for an insert.
+ * @param {Server} server
+ */
 async function fill(server) {
   await server.createTable(`vectors (id int PRIMARY KEY, band int, v vector<float, ${dimensions}>)`)
   const options = `WITH OPTIONS = {'similarity_function': '${similarity}'}`
   await server.execute(`CREATE INDEX ON ${TABLE} (v) USING 'sai' ${options}`, [])
   await server.execute(`CREATE INDEX ON ${TABLE} (band) USING 'sai'`, [])
   const text = `INSERT INTO ${TABLE} (id, band, v) VALUES (?, ?, ?)`
+  /** @param {number} row */
   const insert = (row) => {
     const values = [Int32Array.of(row), Int32Array.of(bandOf(row)), data.vectorOf(row)]
     return server.execute(text, values.map(bytesOf))
   }
   const turn = () => forEachNumber(0, count, 32, insert).then(() => ({ count }))
-  const [{ micros }] = await takeTurns([{ pids: server.pids, turn }], { rounds: 1 })
+  const [{ micros }] = await takeTurns([{ pids: server.pids, turn }], { rounds: 1, seconds: 0 })
   console.error(`${server.name} is filled: ${number(micros[0])} µs for an insert`)
   return micros[0]
 }
 
+/**
+ * @param {Server} server
+ * @param {Filter} filter
+ * @param {number} n
+ */
 function search(server, { where }, n) {
   const text = `SELECT id FROM ${TABLE} ${where} ORDER BY v ANN OF ? LIMIT ${LIMIT}`
   return server.execute(text, [queries[n % queries.length]], CqlLevel.ONE)
 }
 
+/**
+ * @param {Server} server
+ * @param {Filter} filter
+ * @param {Set<number>[]} truths
+ */
 async function recallOf(server, filter, truths) {
   let sum = 0
   for (const [n, truth] of truths.entries()) {
@@ -88,12 +126,18 @@ async function recallOf(server, filter, truths) {
   return sum / truths.length
 }
 
+/**
+ * @param {Server[]} servers
+ * @param {Set<number>[][]} truths
+ */
 async function measure(servers, truths) {
+  /** @type {System[]} */
   const systems = []
   const loads = servers.map((server) => {
     let next = 0
     return FILTERS.map((filter) => ({
       pids: server.pids,
+      /** @param {number} seconds */
       turn: (seconds) => callFor(seconds, IN_FLIGHT, () => search(server, filter, next++)),
     }))
   })
@@ -112,9 +156,14 @@ async function measure(servers, truths) {
   return systems.map((each, at) => ({ ...each, residentBytes: residentBytes(servers[at].pids) }))
 }
 
+/**
+ * @param {ReturnType<typeof describeMachine>} machine
+ * @param {(System & { residentBytes: number })[]} systems
+ */
 function markdownOf(machine, systems) {
   const [ours, other] = Object.keys(NAMES).map((name) => systems.find((one) => one.name === name))
-  const ratio = (at) => fairRatioOf(ours?.micros[at], other.micros[at], other.warmth, flags)
+  /** @param {number} at */
+  const ratio = (at) => fairRatioOf(ours?.micros[at], other?.micros[at], other?.warmth, flags)
   const searches = table(
     [
       'filter',
@@ -156,7 +205,7 @@ async function main() {
   const machine = describeMachine(tmpdir())
   const tests = FILTERS.map(
     ({ band }) =>
-      (row) =>
+      (/** @type {number} */ row) =>
         band === undefined || bandOf(row) === band,
   )
   const checked = data.queries.slice(0, Number(flags.checked))
@@ -168,8 +217,11 @@ async function main() {
     tests,
     limit: LIMIT,
   })
-  const systems = await withTableServers({ ...flags, heap: HEAP }, 1, SETTINGS, (all) =>
-    measure(all, truths),
+  const systems = await withTableServers(
+    { ...flags, heap: HEAP },
+    1,
+    SETTINGS,
+    (/** @type {Server[]} */ all) => measure(all, truths),
   )
   printReport(flags, markdownOf(machine, systems), { machine, count, dimensions, systems })
 }

@@ -60,6 +60,8 @@ const LOADS = {
   },
 }
 
+/** @typedef {InstanceType<typeof NodeProcess> & { address: string }} RealNode */
+
 /**
  * @typedef {object} Subject A cluster and one connection to it.
  * @property {(text: string) => void} write
@@ -77,10 +79,11 @@ function send(subject, lines, depth) {
     sent += next.length
     if (next.length > 0) subject.write(`${next.join('\r\n')}\r\n`)
   }
+  /** @type {Promise<void>} */
   const done = new Promise((end, fail) => {
     subject.onData = (chunk) => {
       const replies = (rest + chunk).split('\r\n')
-      rest = replies.pop()
+      rest = replies.pop() ?? ''
       const error = replies.find((line) => line.startsWith('-'))
       if (error !== undefined) fail(new Error(error))
       answered += replies.filter((line) => REPLY_LINE.test(line)).length
@@ -95,6 +98,7 @@ function send(subject, lines, depth) {
 /** @param {Subject} subject @param {string} name @param {number} turn */
 async function measure(subject, name, turn) {
   const { commands, depth, count, stored } = LOADS[name]
+  /** @type {string[]} */
   const keys = []
   const newKey = () => keys[keys.push(`${name}:${turn}:${keys.length}`) - 1]
   const length = Math.ceil(
@@ -124,9 +128,10 @@ async function withSimulated(repository, isOrdered, use) {
   const cluster = await startCluster({ simulated: true, seed: 1, node })
   await cluster.advance(2_000)
   const socket = cluster.clientPorts().network.dial(parseAddress(cluster.contactPoints[0]), {
-    onData: (chunk) => subject.onData(chunk),
+    onData: (/** @type {Buffer} */ chunk) => subject.onData?.(chunk),
     onClose: () => {},
   })
+  /** @type {Subject} */
   const subject = {
     write: (text) => socket.write(Buffer.from(text)),
     run: (work) => cluster.run(work),
@@ -139,25 +144,28 @@ async function withSimulated(repository, isOrdered, use) {
 /** @type {typeof withSimulated} */
 function withProcesses(repository, isOrdered, use) {
   const flags = isOrdered ? ['--resp-full-order'] : []
-  return NodeProcess.use(3, { repository, flags }, async (nodes) => {
+  return NodeProcess.use(3, { repository, flags }, async (/** @type {RealNode[]} */ nodes) => {
     await Promise.all(nodes.map((node) => node.start()))
     const socket = connect({ ...parseAddress(nodes[0].address), noDelay: true })
     await once(socket, 'connect')
+    /** @type {Subject} */
     const subject = {
       write: (text) => socket.write(text),
       run: (work) => work,
       nowMs: () => performance.now(),
       cpuMicros: () => threadMicros(nodes.flatMap((node) => node.servingPids())),
     }
-    socket.on('data', (chunk) => subject.onData(chunk))
+    socket.on('data', (chunk) => subject.onData?.(chunk))
     await use(subject).finally(() => socket.destroy())
   })
 }
 
 /** @param {Subject[]} subjects This version, and perhaps the other one. */
 async function compare(subjects) {
+  /** @param {number[]} all */
   const median = (all) => all.sort((a, b) => a - b)[all.length >> 1]
   for (const name of values.only?.split(',') ?? Object.keys(LOADS)) {
+    /** @type {Record<string, number>[][]} */
     const results = subjects.map(() => [])
     // Turn 0 warms up.
     for (let turn = 0; turn <= (values.small ? 1 : Number(values.turns)); turn += 1) {

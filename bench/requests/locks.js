@@ -22,19 +22,30 @@ const clients = require('./compare/clients')
 /** etcd's leases outlast a run, so its callers send no heartbeats. */
 const LEASE_SECONDS = 600
 
-const flags = readFlags({
-  small: { type: 'boolean', default: false },
-  checkout: { type: 'string' },
-  callers: { type: 'string' },
-  seconds: { type: 'string', default: '5' },
-})
+/** @typedef {(key: string) => Promise<() => Promise<unknown>>} Take */
+/** @typedef {{ newCaller(): Promise<Take>, close(): unknown }} Client */
+/** @typedef {import('../common/types').Server} Server */
+
+/** @typedef {import('../common/types').Flags<'seconds', 'checkout' | 'callers'>} Flags */
+
+const flags = /** @type {Flags} */ (
+  readFlags({
+    small: { type: 'boolean', default: false },
+    checkout: { type: 'string' },
+    callers: { type: 'string' },
+    seconds: { type: 'string', default: '5' },
+  })
+)
 const counts = (flags.callers ?? (flags.small ? '1,10' : '1,10,1000')).split(',').map(Number)
 /** `warmMs` precedes all measurements of a system, and `fillMs` each one. */
 const times = flags.small
   ? { warmMs: 100, fillMs: 100, measuredMs: 300 }
   : { warmMs: 5_000, fillMs: 3_000, measuredMs: 1_000 * Number(flags.seconds) }
 
-/** `newCaller` resolves with a function that takes a lock, and resolves with its release. */
+/**
+ * `newCaller` resolves with a function that takes a lock, and resolves with its release.
+ * @type {Record<string, (addresses: string[], checkout?: string) => Promise<Client>>}
+ */
 const CONNECT = {
   async cassio(addresses, checkout) {
     const { take, close } = await clients.cassio(addresses, { checkout, limits: {} })
@@ -48,14 +59,23 @@ const CONNECT = {
     const leader = addresses[await etcd.leaderOf(addresses)]
     const client = new Etcd3({ hosts: `http://${leader}` })
     const service = new grpc.Client(leader, grpc.credentials.createInsecure())
+    /** @param {Buffer} bytes */
     const same = (bytes) => bytes
+    /**
+     * @param {string} method
+     * @param {Buffer} request
+     * @returns {Promise<void>}
+     */
     const call = (method, request) =>
       new Promise((done, failed) => {
+        /** @param {Error | null} error */
         const onEnd = (error) => (error ? failed(error) : done())
         service.makeUnaryRequest(`/v3lockpb.Lock/${method}`, same, same, request, onEnd)
       })
     // Protocol Buffers: field 1 is a short text, and field 2 a number, here of exactly three bytes.
+    /** @param {string} value */
     const text = (value) => Buffer.from([0x0a, value.length, ...Buffer.from(value)])
+    /** @param {number} n */
     const integer = (n) => Buffer.from([0x10, n | 0x80, (n >> 7) | 0x80, n >> 14])
     let lastLease = 2 ** 14
     return {
@@ -76,10 +96,17 @@ const CONNECT = {
   },
 }
 
-/** Measures while all callers stand in line, and then lets the line run empty. */
+/**
+ * Measures while all callers stand in line, and then lets the line run empty.
+ * @param {Client} client
+ * @param {string} key
+ * @param {number} callers
+ * @param {{ fillMs: number, measuredMs: number }} times
+ */
 async function contend(client, key, callers, { fillMs, measuredMs }) {
   const takers = await Promise.all(Array.from({ length: callers }, () => client.newCaller()))
   let [handovers, holders, failed, isOver] = [0, 0, 0, false]
+  /** @param {Take} take */
   const loop = async (take) => {
     while (!isOver) {
       const release = await take(key)
@@ -106,6 +133,7 @@ async function contend(client, key, callers, { fillMs, measuredMs }) {
   return { callers, perSecond, failed }
 }
 
+/** @param {Server} server */
 async function measure({ name, peer, addresses, checkout, version, settings }) {
   const client = await CONNECT[peer.name](addresses, checkout)
   await contend(client, 'warm', 10, { fillMs: times.warmMs, measuredMs: 0 })
@@ -123,6 +151,10 @@ async function main() {
     fail('--callers needs whole numbers above 0, and --seconds must be above 0')
   }
   const machine = describeMachine(tmpdir())
+  /**
+   * @param {string} name
+   * @param {string} path
+   */
   const version = (name, path) => ({ name, peer: cassio, checkout: resolve(path) })
   const etcdAdvice = await etcd.unavailable()
   const wanted = [
@@ -130,9 +162,14 @@ async function main() {
     ...(flags.checkout === undefined ? [] : [version('other version', flags.checkout)]),
     ...(etcdAdvice ? [] : [{ name: 'etcd', peer: etcd }]),
   ]
+  /** @type {Awaited<ReturnType<typeof measure>>[]} */
   const systems = []
   for (const system of wanted) {
-    systems.push(await withServers([{ ...system, nodes: 3 }], ([server]) => measure(server)))
+    systems.push(
+      await withServers([{ ...system, nodes: 3 }], (/** @type {Server[]} */ [server]) =>
+        measure(server),
+      ),
+    )
   }
   const rows = counts.flatMap((callers, i) =>
     systems.map(({ name, runs: { [i]: run } }) => [

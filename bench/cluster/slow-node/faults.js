@@ -9,6 +9,13 @@ const PROCESSOR_SHARE = 0.1
 const SYNC_MS = 50
 const SYNCS = 'fsync,fdatasync'
 
+/**
+ * @typedef {object} Fault
+ * @property {string} about
+ * @property {(pid: number, proxy: import('./proxy').Proxy) => Promise<() => Promise<unknown>>} begin
+ */
+
+/** @type {Record<string, Fault>} */
 const FAULTS = {
   link: {
     about: `all that it sends or receives takes ${LINK_MS} ms longer`,

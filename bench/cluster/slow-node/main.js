@@ -33,13 +33,22 @@ const WARM_IN_FLIGHT = 32
 /** A call counts as failed after this long. etcd's client has no timeout of its own. */
 const PATIENCE_MS = 5_000
 
-const flags = readFlags({
-  small: { type: 'boolean', default: false },
-  checkout: { type: 'string' },
-  faults: { type: 'string', default: Object.keys(FAULTS).join(',') },
-  rate: { type: 'string', default: '100' },
-  seconds: { type: 'string', default: '10' },
-})
+/** @typedef {Record<string, (...words: string[]) => Promise<unknown>>} Client */
+/** @typedef {Record<string, { calls: number, p50: number, p99: number, failed: number }>} Figures */
+/** @typedef {import('../../common/types').Server & { roles: string[] }} Server */
+/** @typedef {Awaited<ReturnType<typeof measure>>} System */
+
+/** @typedef {import('../../common/types').Flags<'faults' | 'rate' | 'seconds', 'checkout'>} Flags */
+
+const flags = /** @type {Flags} */ (
+  readFlags({
+    small: { type: 'boolean', default: false },
+    checkout: { type: 'string' },
+    faults: { type: 'string', default: Object.keys(FAULTS).join(',') },
+    rate: { type: 'string', default: '100' },
+    seconds: { type: 'string', default: '10' },
+  })
+)
 const faults = flags.faults.split(',')
 const rate = Number(flags.rate)
 /** `firstMs` is the start of a fault, which is shown apart. `restMs` precedes each measurement. */
@@ -47,21 +56,32 @@ const times = flags.small
   ? { warmMs: 200, restMs: 100, firstMs: 100, measuredMs: 500 }
   : { warmMs: 6_000, restMs: 3_000, firstMs: 1_000, measuredMs: 1_000 * Number(flags.seconds) }
 
-/** Each role finds the index of the node to slow. @param turn The number of the fault. */
+/**
+ * Each role finds the index of the node to slow. `turn` is the number of the fault.
+ * @type {Record<string, (server: Server, turn?: number) => Promise<number>>}
+ */
 const ROLES = {
   // Each fault gets another node, which nothing has learnt to avoid yet.
-  node: async (_server, turn) => turn % 3,
+  node: async (_server, turn = 0) => turn % 3,
   leader: ({ addresses }) => etcd.leaderOf(addresses),
   follower: async ({ addresses }) => ((await etcd.leaderOf(addresses)) + 1) % 3,
 }
 
+/**
+ * @param {Client} client
+ * @param {string} kind
+ */
 async function call(client, kind) {
   const key = `${kind === 'increment' ? 'count' : 'key'}/${Math.floor(Math.random() * KEYS)}`
   const answer = await (kind === 'set' ? client.set(key, VALUE) : client[kind](key))
   if (kind === 'get' && (answer ?? VALUE) !== VALUE) fail(`wrong value of ${key}: ${answer}`)
 }
 
-/** @returns the latencies and failures of each kind. A failed call counts with the time it took. */
+/**
+ * @param {Client} client
+ * @param {number} ms
+ * @returns {Promise<Figures>} A failed call counts with the time it took.
+ */
 async function load(client, ms) {
   const loops = KINDS.map(async (kind, i) => {
     let failed = 0
@@ -85,9 +105,14 @@ async function load(client, ms) {
   return Object.fromEntries(await Promise.all(loops))
 }
 
+/**
+ * @param {Server} server
+ * @param {import('./proxy').Proxy} proxy
+ */
 async function measure(server, proxy) {
   const { name, peer, addresses, checkout, pids, roles, version, settings } = server
   const client = await clients[peer.name](addresses, { checkout, limits: {} })
+  /** @param {number} i */
   const warm = (i) => call(client, KINDS[i % KINDS.length])
   await closedLoop(warm, { inFlight: WARM_IN_FLIGHT, ms: times.warmMs })
   await load(client, times.restMs)
@@ -112,6 +137,10 @@ async function measure(server, proxy) {
   return { name, about: `${version}; ${settings}`, healthy, slowed }
 }
 
+/**
+ * @param {string} kind
+ * @param {System[]} systems
+ */
 function tableOf(kind, systems) {
   const rows = faults.flatMap((fault) =>
     systems.flatMap(({ name, healthy: { [kind]: before }, slowed }) =>
@@ -134,6 +163,10 @@ async function main() {
   if (unknown !== undefined) fail(`There is no fault '${unknown}': ${Object.keys(FAULTS)}`)
   if (!(rate > 0 && times.measuredMs > 0)) fail('--rate and --seconds must be above 0')
   const machine = describeMachine(tmpdir())
+  /**
+   * @param {string} name
+   * @param {string} path
+   */
   const version = (name, path) => ({ name, peer: cassio, checkout: resolve(path), roles: ['node'] })
   const etcdAdvice = await etcd.unavailable()
   const wanted = [
@@ -141,11 +174,14 @@ async function main() {
     ...(flags.checkout === undefined ? [] : [version('other version', flags.checkout)]),
     ...(etcdAdvice ? [] : [{ name: 'etcd', peer: etcd, roles: ['leader', 'follower'] }]),
   ]
+  /** @type {System[]} */
   const systems = []
   for (const system of wanted) {
     const proxy = startProxy()
     const options = { ...system, nodes: 3, publicPort: proxy.portFor }
-    systems.push(await withServers([options], ([server]) => measure(server, proxy)))
+    systems.push(
+      await withServers([options], (/** @type {Server[]} */ [server]) => measure(server, proxy)),
+    )
     proxy.close()
   }
   const parts = [

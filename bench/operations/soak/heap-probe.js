@@ -10,6 +10,7 @@ const { isMainThread } = require('node:worker_threads')
 /** @param {number} pid */
 const reportPath = (pid) => join(tmpdir(), `cassio-heap-${pid}.json`)
 
+/** @type {((options?: { type: 'minor' }) => void) | undefined} */
 let collect
 
 function report() {

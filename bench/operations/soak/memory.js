@@ -24,10 +24,21 @@ const PROBE_ENV = {
   NODE_OPTIONS: `${process.env.NODE_OPTIONS ?? ''} --require "${require.resolve('./heap-probe')}"`,
 }
 
+/** @typedef {{ name: string, bytes: number, bytesMax: number }} Budget */
+/** @typedef {{ share: number, amount: number, isCache?: boolean, max?: number }} Limit */
+/** @typedef {[name: string, value: number, limit?: Limit]} Figure */
+/** @typedef {InstanceType<typeof import('../../common/node-process').NodeProcess>} NodeProcess */
+
+/** @param {number[]} numbers */
 const sum = (numbers) => numbers.reduce((total, each) => total + each, 0)
+/** @param {Budget[]} budgets */
 const usedBy = (budgets) => sum(budgets.map(({ bytes }) => bytes))
 
-/** Makes a process collect its garbage, and returns its `process.memoryUsage()`. */
+/**
+ * Makes a process collect its garbage, and returns its `process.memoryUsage()`.
+ * @param {{ pid: number }} target
+ * @returns {Promise<Record<string, number>>}
+ */
 async function collectedMemoryOf({ pid }) {
   const path = reportPath(pid)
   rmSync(path, { force: true })
@@ -42,10 +53,16 @@ async function collectedMemoryOf({ pid }) {
   throw new Error(`the process ${pid} has not reported its memory`)
 }
 
-/** Returns `{ name, bytes, bytesMax }` for each budget in a node's metrics, over all its lanes. */
+/**
+ * Returns `{ name, bytes, bytesMax }` for each budget in a node's metrics, over all its lanes.
+ * @param {string} metrics
+ * @returns {Budget[]}
+ */
 function budgetsIn(metrics) {
+  /** @param {string} name */
   const byLabel = (name) => {
     const line = new RegExp(`^cassiopeia_${name}{.*?\\b(?!lane=)\\w+="(\\w+)".*} (.*)`, 'gm')
+    /** @type {Record<string, number>} */
     const totals = {}
     for (const [, label, value] of metrics.matchAll(line)) {
       totals[label] = (totals[label] ?? 0) + Number(value)
@@ -59,29 +76,45 @@ function budgetsIn(metrics) {
   return used.map(([name, bytes]) => ({ name, bytes, bytesMax: shares[name] }))
 }
 
-/** Returns `[name, MiB, limit]` for each figure of one process. The limit is optional. */
+/**
+ * Returns `[name, MiB, limit]` for each figure of one process. The limit is optional.
+ * @param {Record<string, number>} usage
+ * @param {Budget[]} budgets
+ * @returns {Figure[]}
+ */
 function figuresOfMemory({ rss, heapUsed, arrayBuffers }, budgets) {
   const counted = usedBy(budgets.filter(({ name }) => !IN_WEBASSEMBLY.includes(name)))
-  return [
+  /** @type {Figure[]} */
+  const figures = [
     ['heap after a collection', heapUsed],
     ['buffers after a collection', arrayBuffers],
     ['heap and buffers outside the budgets', heapUsed + arrayBuffers - counted, LIMITS.heap],
     ['memory outside the budgets', rss - usedBy(budgets), LIMITS.memory],
-    ...budgets.map(({ name, bytes, bytesMax }) => [
-      `budget ${name}`,
-      bytes,
-      { ...LIMITS.budget, isCache: CACHES.includes(name), max: bytesMax / MIB },
-    ]),
-  ].map(([name, bytes, limit]) => [`${name}, MiB`, bytes / MIB, limit])
+    ...budgets.map(
+      /** @returns {Figure} */ ({ name, bytes, bytesMax }) => [
+        `budget ${name}`,
+        bytes,
+        { ...LIMITS.budget, isCache: CACHES.includes(name), max: bytesMax / MIB },
+      ],
+    ),
+  ]
+  return figures.map(([name, bytes, limit]) => [`${name}, MiB`, bytes / MIB, limit])
 }
 
-/** Measures the node that never restarts in detail, and the resident memory of the others. */
+/**
+ * Measures the node that never restarts in detail, and the resident memory of the others.
+ * @param {NodeProcess} lasting
+ * @param {NodeProcess[]} others
+ * @returns {Promise<Figure[]>}
+ */
 async function measureMemory(lasting, others) {
+  /** @param {NodeProcess} node */
   const budgetsOf = async (node) => budgetsIn(await node.metricsText())
   const outside = await Promise.all(
     others.map(async (node) => node.usage().residentBytes - usedBy(await budgetsOf(node))),
   )
-  const lanes = await Promise.all(lasting.servingPids().map((pid) => collectedMemoryOf({ pid })))
+  const pids = /** @type {number[]} */ (lasting.servingPids())
+  const lanes = await Promise.all(pids.map((pid) => collectedMemoryOf({ pid })))
   const totals = Object.keys(lanes[0]).map((name) => [name, sum(lanes.map((lane) => lane[name]))])
   return [
     ...figuresOfMemory(Object.fromEntries(totals), await budgetsOf(lasting)),

@@ -16,22 +16,35 @@ function readEmbeddings() {
   return new Float32Array(buffer, byteOffset, Math.floor(length / 4))
 }
 
+/** @param {number} count */
 function noise(count) {
   const bytes = createHash('shake128', { outputLength: (QUERIES + count) * WIDTH }).digest()
   return Float32Array.from(bytes, (byte) => byte - 127.5)
 }
 
+/**
+ * @param {Float32Array} a
+ * @param {Float32Array} b
+ */
 function dot(a, b) {
   let sum = 0
   for (let at = 0; at < a.length; at++) sum += a[at] * b[at]
   return sum
 }
 
-/** Returns `queries`, `vectorOf(row)`, and a sentence about their `origin`. */
+/**
+ * Returns `queries`, `vectorOf(row)`, and a sentence about their `origin`.
+ * @param {{ count: number, dimensions: number, similarity: string, isSmall: boolean }} options
+ */
 function loadVectors({ count, dimensions, similarity, isSmall }) {
   if (dimensions % WIDTH !== 0) throw new Error(`--dimensions must be a multiple of ${WIDTH}`)
   const all = isSmall ? noise(count) : readEmbeddings()
   const stored = Math.floor(all.length / WIDTH) - QUERIES
+  /**
+   * @param {number} n
+   * @param {number} first
+   * @param {number} size
+   */
   const make = (n, first, size) => {
     const vector = new Float32Array(dimensions)
     const lap = Math.floor(n / size)
@@ -55,13 +68,24 @@ function loadVectors({ count, dimensions, similarity, isSmall }) {
   ]
   return {
     queries: Array.from({ length: QUERIES }, (_, n) => make(n, 0, QUERIES)),
+    /** @param {number} row */
     vectorOf: (row) => make(row, QUERIES, stored),
     origin: origin.filter(Boolean).join(' '),
   }
 }
 
-/** Compares all rows. Returns for each test of a row and each query the set of the best rows. */
+/**
+ * Compares all rows. Returns for each test of a row and each query the set of the best rows.
+ * @param {object} options
+ * @param {number} options.count
+ * @param {string} options.similarity
+ * @param {(row: number) => Float32Array} options.vectorOf
+ * @param {Float32Array[]} options.queries
+ * @param {((row: number) => boolean)[]} options.tests
+ * @param {number} options.limit
+ */
 function trueNeighbours({ count, similarity, vectorOf, queries, tests, limit }) {
+  /** @type {{ row: number, score: number }[][][]} */
   const best = tests.map(() => queries.map(() => []))
   for (let row = 0; row < count; row++) {
     const vector = vectorOf(row)

@@ -15,14 +15,14 @@ COUNT = 102_000
 STEP = 3_000
 
 
-def definitions(folder):
+def definitions(folder: Path) -> list[str]:
     """A line of WordNet ends with `| definition; examples`."""
     lines = (line for path in folder.glob("data.*") for line in path.read_text().splitlines())
     texts = sorted({line.split("|")[1].split(";")[0].strip() for line in lines if "|" in line})
     return random.Random(1).sample(texts, COUNT)
 
 
-def embeddings(session, sentences):
+def embeddings(session: onnxruntime.InferenceSession, sentences: list[list[int]]) -> numpy.ndarray:
     """Runs sentences with the same number of tokens together, so that none needs padding."""
     by_length = defaultdict(list)
     for at, sentence in enumerate(sentences):
@@ -36,7 +36,7 @@ def embeddings(session, sentences):
     return result / numpy.sqrt((result**2).sum(axis=1))[:, None]
 
 
-def main(folder, target):
+def main(folder: str, target: str) -> None:
     onnxruntime.disable_telemetry_events()
     one_thread = onnxruntime.SessionOptions()
     one_thread.intra_op_num_threads = 1

@@ -5,12 +5,14 @@ const { JOBS, diskReadBytes, storeWork } = require('../../common/store-work')
 /** Below this, the log has only the node's own records, and write amplification means nothing. */
 const LOGGED_BYTES_MIN = 2 ** 20
 
+/** @typedef {import('../../common/store-work').StoreWork} StoreWork */
+
 /**
  * @typedef {object} TurnWork
  * @property {number} diskBytes
  * @property {number} seconds
- * @property {import('../../common/store-work').StoreWork} [before] Only for our nodes.
- * @property {import('../../common/store-work').StoreWork} [after]
+ * @property {StoreWork} [before] Only for our nodes.
+ * @property {StoreWork} [after]
  */
 
 /**
@@ -50,8 +52,11 @@ function rowOf(title, ours, theirs) {
     turns ? whole(turns.reduce((sum, { diskBytes }) => sum + diskBytes, 0) / 2 ** 20) : '–'
   const read = `${mibOf(ours)}; ${mibOf(theirs)} MiB`
   if (ours === undefined) return [title, read, '–', '–', ...JOBS.map(() => '–')]
-  const rise = (/** @type {(work: any) => number} */ of) =>
-    ours.reduce((sum, { before, after }) => sum + of(after) - of(before), 0)
+  const rise = (/** @type {(work: StoreWork) => number} */ of) =>
+    ours.reduce(
+      (sum, { before, after }) => sum + (before && after ? of(after) - of(before) : Number.NaN),
+      0,
+    )
   const runs = [ours[0].before, ...ours.map(({ after }) => after)].map((each) => each?.runs)
   const logged = rise(({ loggedBytes }) => loggedBytes)
   const amplification = 1 + rise(({ tableBytes }) => tableBytes) / logged

@@ -5,13 +5,18 @@
 const { readFileSync } = require('node:fs')
 const { Worker, isMainThread, workerData } = require('node:worker_threads')
 
+/** @typedef {{ pids: number[], share: number, isOver: Int32Array }} Settings */
+
 const PERIOD_MS = 20
 const CHECK_EVERY_MS = 5
 
 /**
  * With `countsUsage`, a process is stopped while its event loop has used more than its share of a
  * core. Waiting for a core or the disk then costs it nothing, so few and many processes get the same.
- * @returns an async function after which the processes run freely again.
+ * @param {number[]} pids
+ * @param {number} share
+ * @param {{ countsUsage?: boolean }} [options]
+ * @returns {() => Promise<void>} a function after which the processes run freely again.
  */
 function throttle(pids, share, { countsUsage = false } = {}) {
   if (share >= 1) return async () => {}
@@ -25,6 +30,7 @@ function throttle(pids, share, { countsUsage = false } = {}) {
   }
 }
 
+/** @param {Settings} settings */
 function byTime({ pids, share, isOver }) {
   while (Atomics.load(isOver, 0) === 0) {
     for (const pid of pids) process.kill(pid, 'SIGSTOP')
@@ -34,7 +40,7 @@ function byTime({ pids, share, isOver }) {
   }
 }
 
-/** @param {{ pids: number[], share: number, isOver: Int32Array }} settings */
+/** @param {Settings} settings */
 function byUsage({ pids, share, isOver }) {
   /** @param {number} pid */
   const usedMs = (pid) =>
