@@ -7,8 +7,8 @@ import {
 } from '../../../packages/protocol/src'
 import type { Coordination } from '../../../packages/server/src/replication/coordinator/coordination'
 import type { WriteOperation } from '../../../packages/server/src/replication/coordinator/operation'
-import { WriteCoordinator } from '../../../packages/server/src/replication/coordinator/write-coordinator'
 import { WriteCore } from '../../../packages/server/src/replication/coordinator/write-core'
+import { WriteFailures } from '../../../packages/server/src/replication/coordinator/write-failures'
 import { HintTransport } from '../../../packages/server/src/replication/hints/hint-transport'
 import {
   AntiEntropy,
@@ -252,7 +252,7 @@ export const CONVERGENCE_BUGS: readonly PlantedBug[] = [
     tests: 'all replicas are too busy',
     plant: () =>
       replace(
-        WriteCoordinator,
+        WriteFailures,
         'giveUp',
         (giveUp) =>
           function (this: { shared: Coordination }, write: WriteOperation, reason: unknown) {

@@ -33,8 +33,8 @@ export const OVERLOAD_BUGS: readonly PlantedBug[] = [
         WriteCoordinator,
         'keepOverdue',
         () =>
-          function (this: { timeOut(write: unknown): void }, write: unknown) {
-            this.timeOut(write)
+          function (this: { failures: { timeOut(write: unknown): void } }, write: unknown) {
+            this.failures.timeOut(write)
           },
       ),
   },

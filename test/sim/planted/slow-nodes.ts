@@ -1,7 +1,7 @@
 import { NodeDelays } from '../../../packages/client/src/dispatch/node-delays'
 import { LagMeter } from '../../../packages/server/src/cluster/health/lag-meter'
 import { RequestGate } from '../../../packages/server/src/replication/coordinator/request-gate'
-import { WriteCoordinator } from '../../../packages/server/src/replication/coordinator/write-coordinator'
+import { WriteConflicts } from '../../../packages/server/src/replication/coordinator/write-conflicts'
 import type { Scene } from '../slow-nodes/world'
 import { all, around, replace } from './planted-bug'
 
@@ -35,6 +35,6 @@ export const SLOW_NODE_BUGS: readonly SlowNodeBug[] = [
   {
     name: 'a write waits for the stalled disk of its coordinator',
     needs: { harmed: 'coordinator', fault: 'stalling disk' },
-    plant: around(WriteCoordinator, 'mayHandOver', () => false),
+    plant: around(WriteConflicts, 'mayHandOver', () => false),
   },
 ]

@@ -16,6 +16,7 @@ import {
   WriteCore,
   WriteStep,
 } from '../../../packages/server/src/replication/coordinator/write-core'
+import { WriteFailures } from '../../../packages/server/src/replication/coordinator/write-failures'
 import { Lineage } from '../../../packages/server/src/replication/paxos/proposer/lineage'
 import { SerialService } from '../../../packages/server/src/replication/paxos/serial-service'
 import { all, LOST, type PlantedBug, replace } from './planted-bug'
@@ -148,10 +149,10 @@ export const WRITE_BUGS: readonly PlantedBug[] = [
         replace(WriteCore, 'mayBeApplied', () => () => false),
         // An assertion would notice it before the checkers do.
         replace(
-          WriteCoordinator,
+          WriteFailures,
           'errorOf',
           (errorOf) =>
-            function (this: WriteCoordinator, write: WriteOperation, reason: unknown) {
+            function (this: WriteFailures, write: WriteOperation, reason: unknown) {
               const { holding, pending } = write.core
               Object.assign(write.core, { holding: 0, pending: 0 })
               const error = errorOf.call(this, write, reason)
