@@ -49,21 +49,28 @@ export interface CellRelayParts {
   readonly view: () => ClusterView
   /** Returns a function that finds what Paxos has decided for a key. Its time limit starts now. */
   readonly decider: () => Decide
+  /** Called with the cells from another datacenter that were new to this node. */
   readonly onRemoteCopy: (cells: readonly Buffer[]) => void
 }
 
 /**
- * Copies repair's cells between datacenters, so that each cell crosses the link to another
- * datacenter only once:
+ * Copies the cells that repair finds missing between datacenters. The link between datacenters is
+ * slow or costly, so each cell crosses it only once:
  *
- * 1. The leader of a comparison sends only keys, to a replica that has their newest cells (`send`).
- * 2. That replica gives the cells to the targets, the replicas that lack them. Targets outside the
- *    home (the datacenters that run Paxos) get only decided versions (`decided-cells.ts`).
- * 3. Of the targets in another datacenter only one gets a message. That target passes the cells on
- *    to the other targets there, and answers when all have them (`relay`).
+ * 1. The *leader*, the replica that compares a partition, finds keys that differ. It sends only the
+ *    keys to a replica that has their newest cells (`send`).
+ * 2. That replica delivers the cells to the *targets*, the replicas that lack them.
+ * 3. In each other datacenter only one target gets a message. That target passes the cells on to
+ *    the other targets there, and answers when all have them (`relay`).
+ *
+ * Only the datacenters of a keyspace's *home* run Paxos. Their replicas may hold cells of rounds
+ * that will fail, and a replica outside the home could not tell these from committed cells. So it
+ * gets only versions that Paxos has *decided* (`decided-cells.ts`).
  *
  * A joining node that finds no replica in its own datacenter fetches pages of cells over the link
  * (`copy`). All traffic on the link stays within the sender's rate limit (`RemoteRate`).
+ *
+ * A `seat` is a member's index in the cluster map, and a `row` is a partition's replica set.
  *
  * Rejected: the leader fetches and applies the cells, as within one datacenter. A cell would cross
  * once to reach the leader, and once more for each target.
@@ -130,6 +137,11 @@ export class CellRelay implements RelayPeer {
     return RELAYS.serve(this, holds, method, params)
   }
 
+  /**
+   * Steps 1 and 2: reads the cells of as many keys as fit into a message, and delivers them to the
+   * members in `to`. The answer's `looked` counts these keys.
+   * @throws CassioError CASSIO_OVERLOADED if a cell is not decided yet. The others are delivered.
+   */
   async send({ epoch, partition, keys, to, hasStreams }: RepairSend): Promise<RepairSent> {
     const { store, local, decider } = this.parts
     const view = this.parts.view()
@@ -147,6 +159,7 @@ export class CellRelay implements RelayPeer {
     // During a move, locked cells are sent too: a key that is locked nearly all the time must not
     // keep the move from finishing.
     const passesLocks = row.move?.stage === 'joining'
+    // A salvage rescues what is left of a damaged partition, so its cells are sent unchecked.
     const isSalvage =
       maySalvage(view, partition) && (await store.damagedPartitions()).includes(partition)
     const checked =
@@ -168,6 +181,7 @@ export class CellRelay implements RelayPeer {
     return { looked, cells: to.length * cells.length, bytes, ...(cut && { cut }) }
   }
 
+  /** Step 3: delivers cells to replicas in this datacenter, which may include this node. */
   async relay(call: RepairRelay): Promise<void> {
     const view = this.parts.view()
     checkTargets(view, call.partition, call.to)
@@ -177,6 +191,7 @@ export class CellRelay implements RelayPeer {
     await this.deliver(view, call)
   }
 
+  /** Serves `fetchPage`: returns a page of this node's cells, within the rate limit. */
   async copy(call: RepairCopy): Promise<PackedPage> {
     const { store, local, decider } = this.parts
     const request = parsePageParams(call)
@@ -185,6 +200,7 @@ export class CellRelay implements RelayPeer {
     const cells: Buffer[] = []
     const floorsMs: number[] = []
     const parts: { readonly partition: number; readonly count: number }[] = []
+    // `ends` has two 32-bit numbers for each partition: its number, and where its cells end.
     for (let i = 0, at = 0; i < ends.length; i += 8) {
       const partition = ends.readUInt32BE(i)
       const row = view.rowOf(partition)
@@ -205,7 +221,7 @@ export class CellRelay implements RelayPeer {
     return { ...page, ...(until && { until }) }
   }
 
-  /** This node's cells of the first keys, as many as fit into a message over the link. */
+  /** Reads this node's cells of the first keys, as many as fit into a message over the link. */
   private read(call: Omit<RepairSend, 'to'>): Promise<RepairCells> {
     const { bytes: bytesMax, wholeBytesMax } = this.sent
     return this.parts.own.fetch({ ...call, bytesMax, wholeBytesMax })
@@ -226,6 +242,9 @@ export class CellRelay implements RelayPeer {
     await Promise.all(deliveries)
   }
 
+  /**
+   * Sends cells to one target in another datacenter. The partition chooses it, to spread the load.
+   */
   private async cross(view: ClusterView, call: RepairRelay): Promise<void> {
     const { clock } = this.parts
     const bytes = totalLength(call.cells)
@@ -239,6 +258,10 @@ export class CellRelay implements RelayPeer {
     }
   }
 
+  /**
+   * Stores cells on this node. The cells of CQL statements are stored together, and the others one
+   * by one, so that one refusal does not hold back the rest.
+   */
   private async store({ epoch, partition, cells, isRemote }: RepairRelay): Promise<void> {
     const { own, view, onRemoteCopy } = this.parts
     const taken: Buffer[] = []
@@ -266,6 +289,7 @@ export class CellRelay implements RelayPeer {
     for (const each of ended) if (each.status === 'rejected') throw each.reason
   }
 
+  /** Waits until the rate limit lets these bytes cross the link: see `TURN_MS_MAX`. */
   private takeTurn(bytes: number): Promise<void> {
     const { rate } = this.parts
     if (rate.waitMs <= TURN_MS_MAX) return rate.take(bytes)
@@ -277,14 +301,17 @@ export class CellRelay implements RelayPeer {
   }
 }
 
-/** @throws CassioError CASSIO_INVALID. */
+/** @throws CassioError CASSIO_INVALID if a member in `to` is not a replica of the partition. */
 function checkTargets(view: ClusterView, partition: number, to: readonly number[]): void {
   const { targets } = view.rowOf(partition)
   if (to.every((seat) => targets.includes(seat))) return
   throw new CassioError('CASSIO_INVALID', 'cells are passed on only to replicas')
 }
 
-/** @param parts How many of the cells belong to each partition. */
+/**
+ * Builds a page from the cells that are not undefined.
+ * @param parts How many of the cells belong to each partition.
+ */
 function repack(
   cells: readonly (Buffer | undefined)[],
   parts: readonly { readonly partition: number; readonly count: number }[],
@@ -302,6 +329,7 @@ function repack(
   return { cells: Buffer.concat(kept), ends: encodeEnds(ends) }
 }
 
+/** The smallest size of a message, and its size before any has been timed. */
 const BYTES_MIN = 4 * 1024
 const BYTES_FIRST = 32 * 1024
 /** Messages grow if answers take less than `QUICK_MS`, and shrink if more than `SLOW_MS`. */

@@ -14,16 +14,25 @@ import { type KnownMap, knownMapIn, knownMapOf, unseenSince } from './unseen-map
 import { partitionsOfFilter, WatchedReplicas, type WatchLevel } from './watched-replicas'
 
 /**
- * Decides which members' journals a feed (`feed.ts`) follows, and which of these journals it must
- * have read to be sure of every acknowledged write. Pure.
+ * Decides which members a feed (`feed.ts`) must ask, so that a watch misses no acknowledged write.
+ * Pure.
  *
- * A partition's *holders* are its present replicas, a *newcomer* is a node that joins them, and its
- * *row* is its entry in the cluster map. A member *shows* changes by sending them from its journal
- * to the feed. A *gap* tells watchers that changes may be missing.
+ * Each replica records its changes in a *journal*, and a feed *follows* a member by polling that
+ * journal. A member has *shown* a change once it has sent it to the feed. An acknowledged write is
+ * on a quorum of replicas, so the feed sees every write if it reads one member of each quorum. Such
+ * a member is a *witness*. If the feed lacks a witness, it sends its watchers a *gap*, which says
+ * that changes may be missing.
+ *
+ * Moves make this hard. Suppose that a key moves from the nodes A, B, C to B, C, D. A and B
+ * acknowledge a write just before the move ends, and then B restarts and loses its journal. C and D
+ * are a quorum of the new replicas, but only A's journal has the write. So the feed must keep
+ * following A for a while. Here A is a *former holder*, B and C are *holders* (present replicas),
+ * and D is a *newcomer*. A partition's *row* is its list of replicas in the cluster map, and the
+ * *epoch* is the map's version.
  *
  * A feed of a prefix follows all members. So does a feed of one key below feature level 2. From
- * that level on it follows only the key's replicas, and keeps up with moves by the rules below. A
- * prefix with a whole hash tag lies in one partition, and counts as one key.
+ * that level on it follows only the key's replicas. A prefix with a whole hash tag lies in one
+ * partition, and counts as one key. Six rules keep a feed right while replicas change:
  *
  * 1. *A newcomer's journal begins with the feed's first request.* Until the move ends, the holders
  *    acknowledge every write, so nothing is lost. If the journal begins only after the move, it
@@ -35,10 +44,12 @@ import { partitionsOfFilter, WatchedReplicas, type WatchLevel } from './watched-
  *    Until then the feed's cursor lists them, and a newcomer's journal does not prove that the feed
  *    has seen all earlier versions.
  * 3. *An answer from a member with a newer map waits for that map*, because the key may have
- *    replicas that the feed does not know. No move ends before half of the holders have the map
- *    with that move, and these may miss its end. So the feed counts as current only if a majority
- *    of the holders answers, and in the joint stage a majority of the next replicas too. Otherwise
- *    it is current only up to the time when the voters last confirmed its map.
+ *    replicas that the feed does not know. The feed must also notice a move that it has not heard
+ *    of. No move ends before half of the holders have the map with that move, though they may miss
+ *    its end. So the feed counts as current only if a majority of the holders answers. In a move's
+ *    joint stage, in which writes need both the old and the new replicas, a majority of the new
+ *    ones must answer too. Otherwise the feed is current only up to the time when the voters last
+ *    confirmed its map.
  * 4. *A node that joins a key's replicas begins a new journal of the key* (`hasJoined`). A journal
  *    from its earlier time as a replica would silently lack the writes in between.
  * 5. *The holders in maps that the feed has not seen count as former holders.* The feed's node may
@@ -50,6 +61,8 @@ import { partitionsOfFilter, WatchedReplicas, type WatchLevel } from './watched-
  *      followed all members, the watchers get a gap.
  * 6. *If a quorum of a partition's holders leaves the cluster, the watchers get a gap.*
  *
+ * ## Feeds that follow all members
+ *
  * Rules 2 and 3 also apply to a feed that follows all members. Otherwise a newcomer could show a
  * later version first, a former holder could leave the cluster with changes that it has not shown,
  * or the feed could use outdated quorums to judge whether a lost journal matters.
@@ -59,6 +72,8 @@ import { partitionsOfFilter, WatchedReplicas, type WatchLevel } from './watched-
  * journals (`movedAfterEpoch`). The map does not name those holders, so the feed assumes that any
  * member may be one (`hasLostQuorum`). Until the feed has caught up, its cursors keep the
  * `MapCheckpoint` of the cursor that it resumed from, so that a later feed checks this again.
+ *
+ * ## Datacenters
  *
  * With datacenters, a feed follows only the datacenters that acknowledge writes at its consistency
  * level (`WatchedReplicas`). That set changes when other datacenters take over the Paxos rounds, or
@@ -73,7 +88,7 @@ interface FormerHolders {
   readonly isWitnessed: (isKnown: (id: string) => boolean) => boolean
   /** The last cluster map that the feed had before the move. */
   readonly since: KnownMap
-  /** Whether these holders matter only for the partitions whose rows are newer than `since`. */
+  /** Whether these holders matter only for the partitions that have moved after `since`. */
   readonly isOfSomeRows: boolean
   /** When the feed learned that the key has other holders. */
   untilMs: number
@@ -122,7 +137,10 @@ export class FeedScope {
     return this.replicas!.isSettled && this.replaced.length === 0 ? 'all' : 'key'
   }
 
-  /** The `MapCheckpoint` for the feed's cursor. A new feed has none before its first `setView`. */
+  /**
+   * Returns what the feed's cursor records about the cluster map. A new feed has nothing to record
+   * before its first `setView`.
+   */
   get membership(): MapCheckpoint | undefined {
     const { from, view } = this
     if (view === undefined) return from?.membership
@@ -145,6 +163,9 @@ export class FeedScope {
     this.from = undefined
   }
 
+  /**
+   * The number of nodes that have ever left the cluster, without those that are still undrained.
+   */
   private get departed(): number {
     const { view } = this.replicas!
     const needed = this.undrained.flatMap(({ ids }) => ids.filter((id) => view.seatOf(id) < 0))
@@ -154,12 +175,13 @@ export class FeedScope {
   }
 
   /**
-   * Whether a write may be missing from all journals that the feed can read. This concerns the
-   * writes since the cursor that the feed resumes from. If nodes have left or partitions have
-   * moved, the map no longer says which replicas could have acknowledged the write, so any quorum
-   * of nodes could have. If a replication factor may have changed, the quorum's size is unknown
-   * too, so a single node could have. @param unknown The number of members that are silent, or have
-   * lost changes.
+   * Whether a write since the cursor that the feed resumes from may be missing from all journals
+   * that the feed can read.
+   *
+   * If nodes have left or partitions have moved, the map no longer says which replicas have
+   * acknowledged the write. So any quorum of nodes could have. If a replication factor may have
+   * changed, the quorum's size is unknown too, and a single node could have.
+   * @param unknown The number of members that are silent, or have lost changes.
    */
   hasLostQuorum(unknown: number): boolean {
     if (this.from === undefined) return false
@@ -181,7 +203,10 @@ export class FeedScope {
     return this.kind === 'key' || this.view?.hasDatacenters === true
   }
 
-  /** @returns whether the new map has left former holders that must be drained (rule 2). */
+  /**
+   * Adopts a new cluster map, and updates `ids` and `isGapDue`.
+   * @returns whether the new map has left former holders that must be drained (rule 2).
+   */
   setView(view: ClusterView, nowMs: number): boolean {
     const before = this.replicas
     const replicas = WatchedReplicas.of(view, this.filter, this.level)
@@ -252,9 +277,10 @@ export class FeedScope {
   }
 
   /**
-   * Returns an epoch. In partitions whose rows are newer, every member counts as a newcomer. @param
-   * hasShown Whether a member has shown its journal up to the feed's start. @returns undefined if
-   * there are no such partitions.
+   * Says which partitions may have undrained former holders: those whose rows have changed after
+   * the returned epoch. In these partitions every member counts as a newcomer.
+   * @param hasShown Whether a member has shown its journal up to the feed's start.
+   * @returns undefined if there are no such partitions.
    */
   movedAfterEpoch(hasShown: (id: string) => boolean): number | undefined {
     this.isCatchingUp &&= !this.coversWrites(hasShown)
@@ -309,7 +335,10 @@ export class FeedScope {
     return this.undrained.some(({ ids }) => ids.includes(id))
   }
 
-  /** The holders in `before`, or in the cursor, if the feed's keys have other holders now. */
+  /**
+   * Applies rule 2. Returns the holders in the previous map (`before`) or in the cursor, if the
+   * feed's keys have other holders now.
+   */
   private formerHolders(before: WatchedReplicas | undefined): FoundHolders | undefined {
     const { resumed } = this
     const replicas = this.replicas!
@@ -343,7 +372,10 @@ export class FeedScope {
     return { ...holders, isWitnessed: (isKnown) => hasWitness(ids, factor, isKnown) }
   }
 
-  /** Applies rule 5 to the maps since `before`, or else since the cursor. */
+  /**
+   * Applies rule 5. Returns the members that may have been holders in the maps that the feed has
+   * skipped since `before`, or else since the cursor.
+   */
   private unseenHolders(before: WatchedReplicas | undefined): FoundHolders | undefined {
     const replicas = this.replicas!
     const since = before ? knownMapOf(before.view.map) : this.from && knownMapIn(this.from)
@@ -391,7 +423,10 @@ export function rowOfKey(view: ClusterView, key: Buffer): Row {
   return view.rowOf(partitionOfKey(key, view.table.partitionBits))
 }
 
-/** Whether each quorum of `ids` has a known member. The nodes may have left the cluster. */
+/**
+ * Whether each quorum of `ids` has a member that passes `isKnown`. The nodes may have left the
+ * cluster.
+ */
 function hasWitness(ids: readonly string[], factor: number, isKnown: (id: string) => boolean) {
   const unknown = ids.filter((id) => !isKnown(id)).length
   return unknown < ids.length && unknown < quorum(factor)
