@@ -105,7 +105,7 @@ const PROBLEM_SHOWN_MS = 30_000
 const DOMAIN = /^(?=.{1,128}$)[a-z0-9-]{1,63}(\.[a-z0-9-]{1,63})*$/
 
 /** @returns what is wrong with the options. The messages use the names of the flags. Pure. */
-export function agentProblems(options: AgentOptions): string[] {
+function agentProblems(options: AgentOptions): string[] {
   const { host, address, labels = {}, relay, from, dnsDomain = 'consul' } = options
   const problems = hostProblems({ name: host, address, labels })
   const { listen, dns, httpToken, checkHosts = [] } = options

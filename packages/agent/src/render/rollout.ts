@@ -28,7 +28,7 @@ import { findVerdict, type Verdict } from './verdict'
 /** Data staler than this changes no file. With older nodes, a mirror can be 30 s stale. */
 export const STALE_MS_MAX = 60_000
 /** How long a list must stay below half of its former size before that is believed. */
-export const SHRINK_DELAY_MS = 300_000
+const SHRINK_DELAY_MS = 300_000
 /** How often the gates are tried while one of them blocks. Far below `STALE_MS_MAX`. */
 export const RECHECK_MS = 5_000
 /** The pause after a failed change doubles from `RECHECK_MS` up to this. */

@@ -7,7 +7,7 @@ import type { Definition, HostIdentity } from './definition'
 import type { Registrar } from './registrar'
 
 /** Half of a lease's key limit, because deleted keys still count against it for 10 s. */
-export const SERVICES_MAX = 5_000
+const SERVICES_MAX = 5_000
 
 export interface LocalService {
   readonly definition: Definition

@@ -26,7 +26,7 @@ import { CutReader } from './cut-reader'
 import { PinnedNodes } from './pinned-nodes'
 
 /** Taking a cut (a snapshot of the cluster) fails after this many attempts: about ten seconds. */
-export const CUT_ATTEMPTS_MAX = 12
+const CUT_ATTEMPTS_MAX = 12
 /** A keyspace without a quorum is left out only after this many attempts: it may be busy. */
 const COMPLETE_ATTEMPTS = 4
 const PAUSE_MS_MIN = 50

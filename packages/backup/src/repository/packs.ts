@@ -13,7 +13,7 @@ import { expand, SALT_BYTES, type Seal } from './seal'
  */
 
 /** A pack is closed as soon as it reaches this size. */
-export const PACK_BYTES = 16 * 1024 * 1024
+const PACK_BYTES = 16 * 1024 * 1024
 /** One request reads blocks up to this total size. The next range of blocks is prefetched. */
 const RANGE_BYTES = 1024 * 1024
 /** An index entry has four numbers: a block's sealed and plain size, first and last partition. */
@@ -103,7 +103,7 @@ export class PackWriter {
 }
 
 /** Reads one pack. Its methods throw CASSIO_CORRUPT if the bytes differ from those written. */
-export class PackReader {
+class PackReader {
   private readonly seal: Seal
 
   constructor(

@@ -11,7 +11,7 @@ import type { Repository } from './repository'
  */
 
 /** A mark stays valid this long after it is written, so that an interrupted restore can resume. */
-export const MARK_LIFE_MS = 24 * 3_600_000
+const MARK_LIFE_MS = 24 * 3_600_000
 const RENEW_EVERY_MS = 3_600_000
 /** The timeout for writing or deleting a mark, so that the bucket cannot stall a restore. */
 const REQUEST_MS = 10_000

@@ -53,7 +53,7 @@ export interface RetentionPlan {
  * @param chains The chains of one line, oldest first.
  * @param spared Chains that stay, however old they are.
  */
-export function planRetention(
+function planRetention(
   chains: readonly ChainListing[],
   { newest, keepMs, cutAtMs, nowMs, failed }: RetentionOptions,
   spared: readonly ChainListing[] = [],

@@ -10,9 +10,9 @@ import type { SavedFile } from '../repository/saved-files'
  * A chain (a full backup and its increments) lasts just under a day. So a backup that runs every
  * night always begins a new chain, even if it starts a little early.
  */
-export const CHAIN_MS = (24 * 60 - 10) * 60_000
+const CHAIN_MS = (24 * 60 - 10) * 60_000
 /** The most points (backups) in a chain: a day at one per minute. A restore merges them all. */
-export const CHAIN_POINTS_MAX = 1_440
+const CHAIN_POINTS_MAX = 1_440
 
 /** What a cluster's next point builds on. */
 export interface Base {

@@ -80,7 +80,7 @@ interface NodeRun extends RepairShare {
  * Repairs the cluster: tells every member to start, then asks each for its progress until it is
  * done or lost. Each member repairs the partitions that it leads.
  */
-export class RepairRun {
+class RepairRun {
   private readonly nodes: readonly NodeRun[]
   /** Aborts the requests in flight. */
   private readonly aborter = new AbortController()

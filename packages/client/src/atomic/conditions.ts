@@ -88,6 +88,6 @@ function fenceDigits(fence: bigint): string {
  * The stamp as the protocol sends it.
  * @throws RangeError when `stamp` is not a stamp.
  */
-export function stampDigits(stamp: string): StampText {
+function stampDigits(stamp: string): StampText {
   return stampText(parseStamp(stamp), 0)
 }

@@ -11,9 +11,9 @@
  */
 
 /** The client leaves a datacenter after this many ticks without an answer from any node. */
-export const SILENT_TICKS_MAX = 5
+const SILENT_TICKS_MAX = 5
 /** The client returns to a preferred datacenter after this many ticks with answers. */
-export const STEADY_TICKS_MIN = 30
+const STEADY_TICKS_MIN = 30
 /**
  * A single silent tick may be a lost packet. After this many silent ticks, a datacenter's count of
  * ticks with answers restarts. If the current datacenter is the silent one, the client also dials

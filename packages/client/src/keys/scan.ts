@@ -73,7 +73,7 @@ export interface ScanSizes {
  *
  * The iterator is written by hand because an async generator creates several promises per item.
  */
-export class ScanIterator<Item> implements AsyncGenerator<Item, void, undefined> {
+class ScanIterator<Item> implements AsyncGenerator<Item, void, undefined> {
   /** The current page, and the offset of its next cell. */
   private cells = NO_CELLS
   private at = 0

@@ -58,7 +58,7 @@ export function tombstoneCell(key: Buffer, options: CellOptions): Buffer {
   return buildCell(key, NO_VALUE, CellFlag.tombstone, ValueKind.bytes, options)
 }
 
-export function cellValueBytes(cell: Buffer): number {
+function cellValueBytes(cell: Buffer): number {
   return cellSize(cell, 0) - CELL_HEADER_BYTES - cellKeyLength(cell, 0)
 }
 

@@ -7,7 +7,7 @@ export const KEYS_MAX = 1_024
  * The most bytes of a group of transactions that are committed together. A single transaction may
  * be larger. Nodes accept 1 MiB by default.
  */
-export const GROUP_BYTES_MAX = 512 * 1024
+const GROUP_BYTES_MAX = 512 * 1024
 
 /**
  * Merges the reads and changes of a group: transactions that run one after the other, each on the

@@ -49,7 +49,7 @@ export interface Located extends Weight {
   readonly record: Buffer
 }
 
-export const NUMBER_BYTES = 6
+const NUMBER_BYTES = 6
 export const WEIGHT_BYTES: number = 2 * NUMBER_BYTES
 /** The root of a tree without records: its height, and nothing else. */
 export const EMPTY_ROOT: Buffer = Buffer.alloc(1)

@@ -7,7 +7,7 @@ interface Entry {
 }
 
 /** How many changes are kept for resuming subscribers. The number is from Fly.io's Corrosion. */
-export const LOG_CHANGES = 500
+const LOG_CHANGES = 500
 /** Limits the size of those changes. */
 const LOG_BYTES = 8 * 1024 * 1024
 /** The memory of an entry or a change besides its values. */

@@ -25,7 +25,7 @@ import type { BatchFraming } from '../batch-reader'
  */
 export const SEGMENT_HEADER_BYTES = 32
 export const BATCH_HEADER_BYTES = 24
-export const LOG_FORMAT_VERSION = 1
+const LOG_FORMAT_VERSION = 1
 /** At most this many zeros follow the last batch. They are preallocated for the next batches. */
 export const PREALLOCATED_BYTES_MAX = 1024 * 1024
 

@@ -122,7 +122,7 @@ function putKey(target: Buffer, at: number, key: Bytes): number {
 }
 
 /** The most bytes that the encoded key may need. */
-export function keySizeMax(key: Bytes): number {
+function keySizeMax(key: Bytes): number {
   const { length } = checkedBytes(key, 'key')
   if (length > KEY_BYTES_MAX) throw keyLengthError(Buffer.byteLength(key))
   return typeof key === 'string' ? length * UTF8_BYTES_PER_UNIT : length

@@ -16,7 +16,7 @@ import { type ValueFileId, writtenFile } from './value-file-id'
  *   6  u48  number of the file, as in its name
  *  12  u32  CRC-32 of bytes 0 to 11
  */
-export const VALUE_HEADER_BYTES = 16
+const VALUE_HEADER_BYTES = 16
 const MAGIC = 0x4356414c
 const VERSION = 1
 /** When this much is buffered, the caller should call `drain`. */

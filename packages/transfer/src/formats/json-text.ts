@@ -63,7 +63,7 @@ const COMMA = 0x2c
 const NAMES_MAX = 5
 
 /** Scans a file's first object: collects its first field names, and notes if anything follows. */
-export class ObjectScanner {
+class ObjectScanner {
   /** Names as written in the file, with escapes. */
   readonly names: string[] = []
   /** Whether anything except spaces follows the object. */

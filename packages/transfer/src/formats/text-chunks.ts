@@ -15,7 +15,7 @@ const ENCODING_ADVICE = 'or name the encoding, such as --encoding windows-1252'
  * byte-order mark, else UTF-8.
  * @throws CassioError CASSIO_INVALID naming the line when the file is not text in that encoding.
  */
-export async function* textChunks(
+async function* textChunks(
   chunks: AsyncIterable<Buffer>,
   encoding?: string,
   mayHaveZeros = false,

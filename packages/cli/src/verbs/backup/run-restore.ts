@@ -218,7 +218,7 @@ function parseReplicas(text: string): Replicas {
 }
 
 /** Reads OLD=NEW,OLD=NEW. @throws RangeError. */
-export function parseDatacenterNames(text: string): Map<string, string> {
+function parseDatacenterNames(text: string): Map<string, string> {
   const pairs = text.split(',').map((pair) => pair.split('=').map((name) => name.trim()))
   if (pairs.some((pair) => pair.length !== 2 || pair.includes(''))) {
     throw new RangeError(`${JSON.stringify(text)} is not a list like east=north,west=south`)

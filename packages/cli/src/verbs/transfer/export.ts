@@ -23,7 +23,7 @@ import {
 } from './copy-keys'
 import { exportTable } from './export-table'
 
-export const EXPORT_FORMATS = Object.freeze(['export', 'csv'] as const)
+const EXPORT_FORMATS = Object.freeze(['export', 'csv'] as const)
 
 export async function runExportVerb(call: VerbCall): Promise<VerbOutcome> {
   const { input } = call

@@ -6,7 +6,7 @@ import { dirname, resolve } from 'node:path'
  * private, and also appear in error logs.
  */
 export const PRIVATE_FILE = 0o600
-export const PRIVATE_DIRECTORY = 0o700
+const PRIVATE_DIRECTORY = 0o700
 
 /**
  * Creates a directory and its missing parents, one at a time. Node.js's `recursive` option is

@@ -573,7 +573,7 @@ export interface BothClocks {
  * Reads the wall clock and the monotonic clock at the same moment. A starved process can lose the
  * processor between two calls, and the time that it has waited would look like a jump of its clock.
  */
-export function readBothClocks(clock: Clock): BothClocks {
+function readBothClocks(clock: Clock): BothClocks {
   let beforeMs = clock.monotonicMs()
   for (let attempt = 1; ; attempt += 1) {
     const wallMs = clock.wallMs()

@@ -6,7 +6,7 @@ import { damageOfRecord, readRecord, writeRecord } from '@cassiopeia/storage'
  * The file `known-cluster` records that a node has seen a cluster, but has no map of it yet. Such a
  * node never founds a new cluster, even if it restarts while that cluster cannot be reached.
  */
-export function knownClusterPath(dataDirectory: string): string {
+function knownClusterPath(dataDirectory: string): string {
   return `${dataDirectory}/known-cluster`
 }
 

@@ -228,10 +228,7 @@ const HOST = /^([\w.-]+|\[[\da-f:.]+\])(:\d{1,5})?$/i
  * redirected. Any other request is refused: if a redirect made it work, its sender would go on
  * revealing secrets and values.
  */
-export function refusePlaintext(
-  { method, url, headers }: HttpRequest,
-  response: HttpResponse,
-): void {
+function refusePlaintext({ method, url, headers }: HttpRequest, response: HttpResponse): void {
   const { host = '', authorization, cookie, 'x-cask-cluster-secret': secret } = headers
   const isHarmless = (method === 'GET' || method === 'HEAD') && !authorization && !cookie && !secret
   const isRedirected = isHarmless && HOST.test(host) && /^\/[!-~]*$/.test(url ?? '')

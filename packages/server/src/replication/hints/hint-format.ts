@@ -37,11 +37,11 @@ import { isStatementCell } from '../replica/whole-rule'
 export const FILE_HEADER_BYTES = 88
 export const BATCH_HEADER_BYTES = 28
 export const HINT_HEADER_BYTES = 4
-export const HINT_FORMAT_VERSION = 1
+const HINT_FORMAT_VERSION = 1
 
 export const CELL_BYTES_MAX = CELL_HEADER_BYTES + KEY_BYTES_MAX + VALUE_BYTES_MAX
 /** The most bytes of hints in a batch: one hint with the largest cell. */
-export const BATCH_HINT_BYTES_MAX = HINT_HEADER_BYTES + CELL_BYTES_MAX
+const BATCH_HINT_BYTES_MAX = HINT_HEADER_BYTES + CELL_BYTES_MAX
 
 const FILE_MAGIC = 0x43484e54
 const BATCH_MAGIC = 0x43484254

@@ -23,7 +23,7 @@ import type { WriteSink } from '@cassiopeia/storage'
 import { standsFor } from './heirs'
 
 /** About a second of a busy replica's writes, which is longer than an attempt of a write lasts. */
-export const RECENT_CELLS_MAX = 65_536
+const RECENT_CELLS_MAX = 65_536
 const CELLS_PER_BUCKET = 8
 /** A search of one key's past gives up after this many entries. */
 const STEPS_MAX = 4_096

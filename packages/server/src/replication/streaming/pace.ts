@@ -146,7 +146,7 @@ const COST_RISE = 1.02
  * Estimates the work that a batch of a given size costs. The quickest recent batches set the
  * estimate: a slower batch has waited for a processor or for another node, and waiting is no work.
  */
-export class BatchCost {
+class BatchCost {
   private msPerUnit = Number.POSITIVE_INFINITY
 
   /**

@@ -163,7 +163,7 @@ export function answerCutoffs(
 }
 
 /** Asks a holder for its repair cutoffs. @throws CassioError. */
-export async function fetchCutoffs(
+async function fetchCutoffs(
   calls: PeerCalls,
   peer: PeerLink,
   params: MoveCutoffsParams,

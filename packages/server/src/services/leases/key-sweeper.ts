@@ -226,7 +226,7 @@ export interface SweepPeer {
 }
 
 /** How long another node gets for its share of keys, before this node deletes them itself. */
-export const SHARE_MS_MAX = 2_000
+const SHARE_MS_MAX = 2_000
 /** A call to another node costs more than it saves for fewer keys than this. */
 const SHARE_KEYS_MIN = 8
 

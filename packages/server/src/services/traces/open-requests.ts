@@ -12,7 +12,7 @@ import {
 import type { NodeSpan } from './span'
 
 /** The most spans that may wait for answers on a node. Further spans are dropped. */
-export const OPEN_SPANS_MAX = 4_000
+const OPEN_SPANS_MAX = 4_000
 /** A span stays open this long past its request's deadline, since a write may be answered late. */
 const GRACE_MS = 2_000
 /** Caps how long a span waits for its answer, because callers may send any deadline. */

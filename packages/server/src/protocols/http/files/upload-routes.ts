@@ -294,7 +294,7 @@ const KEPT_MAX = 16
  * beginning. Without the writer, the whole file must be read again for its hash when the upload is
  * complete. The caller of `take` must check that the upload has not changed since `keep`. Pure.
  */
-export class KeptWriters {
+class KeptWriters {
   /** By the upload's id in hexadecimal digits, the oldest first. */
   private readonly kept = new BoundedMap<FileWriter>({ entriesMax: KEPT_MAX })
 

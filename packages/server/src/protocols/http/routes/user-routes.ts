@@ -43,7 +43,7 @@ export async function editAccess(
   )) as AccessAnswer
 }
 
-export function userIn({ pathVariables }: Exchange): string {
+function userIn({ pathVariables }: Exchange): string {
   return decodePercent(pathVariables.name ?? '').toString('utf8')
 }
 

@@ -219,7 +219,7 @@ export function parseEvents(text: string): string | undefined {
 }
 
 /** @param letter A class, or K or E. */
-export function includesEvent(events: string, letter: string): boolean {
+function includesEvent(events: string, letter: string): boolean {
   return events.includes(letter) || (events.includes('A') && CLASSES.includes(letter))
 }
 
