@@ -1,12 +1,12 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { CALL_NEEDS } from '../packages/server/src/cluster/access/needs/calls'
 import { ROUTE_NEEDS } from '../packages/server/src/cluster/access/needs/http'
 import { REDIS_NEEDS } from '../packages/server/src/cluster/access/needs/redis'
 import { VERB_NEEDS } from '../packages/server/src/cluster/access/needs/verbs'
+import { callNeeds } from './call-needs'
 
 const PAGE = join(__dirname, '..', 'docs/reference/permissions.md')
-const PROTOCOLS = { Redis: REDIS_NEEDS, HTTP: ROUTE_NEEDS, cassio: VERB_NEEDS, SDK: CALL_NEEDS }
+const PROTOCOLS = { Redis: REDIS_NEEDS, HTTP: ROUTE_NEEDS, cassio: VERB_NEEDS }
 
 /** Lists a protocol's requests by what they need. */
 function section([protocol, needs]: [string, object]): string {
@@ -20,10 +20,10 @@ function section([protocol, needs]: [string, object]): string {
   return `### ${protocol}\n\n${lines.sort().join('')}`
 }
 
-// The tests of each protocol fail for a command, route or verb without a row; the compiler does for a call.
-test('permissions: the page has the table that nodes use (CASSIO_UPDATE=1 writes it)', () => {
+// The tests of each protocol fail for a command, route or verb without a row.
+test('permissions: the page has the table that nodes use (CASSIO_UPDATE=1 writes it)', async () => {
   const page = readFileSync(PAGE, 'utf8')
-  const sections = Object.entries(PROTOCOLS).map(section)
+  const sections = Object.entries({ ...PROTOCOLS, SDK: await callNeeds() }).map(section)
   const wanted = page.slice(0, page.indexOf('### ')) + sections.join('\n')
   if (process.env.CASSIO_UPDATE === '1') writeFileSync(PAGE, wanted)
   expect(readFileSync(PAGE, 'utf8')).toBe(wanted)

@@ -84,6 +84,7 @@ const SERVER_LAYERS = {
     'diagnostics',
     'traces',
     'keys',
+    'mirrors',
     'keyspaces',
     'collections',
     'files',
@@ -122,6 +123,7 @@ const SERVER_FOLDERS = [
     folders.map((folder) => `${layer}/${folder}`),
   ),
   'node',
+  'layers',
   'testing',
   'compat',
   '.',
@@ -308,7 +310,40 @@ function circlesIn(files: readonly string[]): string[][] {
   return circles.map((circle) => circle.map((file) => relative(root, file)))
 }
 
+const readJson = (path: string) => JSON.parse(readFileSync(join(root, path), 'utf8'))
+
+/** The folders of packages/server/src that are layers on the key-value node, or assemble them. */
+const OF_LAYERS =
+  /^packages\/server\/src\/(layers|testing|compat|index|protocols\/(redis|cql|http)|services\/(mirrors|files|bucket|leases|compat|cuts|sql|tables))\b/
+
 describe('tidy', () => {
+  test('tidy: packages: the workspaces, the compiler and this test know the same ones', () => {
+    const folders = Object.keys(IMPORTS)
+      .map((name) => `packages/${name}`)
+      .sort()
+    const references: { path: string }[] = readJson('tsconfig.json').references
+    expect([...readJson('package.json').workspaces].sort()).toEqual([...folders, 'scripts'])
+    expect(references.map(({ path }) => path).sort()).toEqual(folders)
+  })
+
+  test('tidy: the key-value node: imports no layer, and no package of one', () => {
+    const wrong = sources('server')
+      .filter((file) => !OF_LAYERS.test(relative(root, file)))
+      .flatMap((file) => importsOf(file).map((target) => [file, target] as const))
+      .filter(([file, target]) =>
+        target.startsWith('.')
+          ? OF_LAYERS.test(relative(root, resolve(file, '..', target)))
+          : /^@cassiopeia\/(bucket|cql|files|lua|mirror|sql)$/.test(target),
+      )
+    expect(wrong).toEqual([])
+  })
+
+  test("tidy: layers: none reads the coordinators' shared state", () => {
+    const reads = /coordinator\.shared\b|\bshared\b[^=\n]*\} = [\w.]*coordinator\b/
+    const files = sources('server').filter((file) => OF_LAYERS.test(relative(root, file)))
+    expect(files.filter((file) => reads.test(readFileSync(file, 'utf8')))).toEqual([])
+  })
+
   test.each(Object.entries(IMPORTS))('tidy: imports of %s: only %j', (name, allowed) => {
     const files = sources(name)
     expect(files.length).toBeGreaterThan(0)

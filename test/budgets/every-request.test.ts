@@ -1,10 +1,10 @@
 import { randomBytes } from 'node:crypto'
 import { ConsistencyLevel, MessageType, Request } from '@cassiopeia/protocol'
-import { CALL_NEEDS } from '../../packages/server/src/cluster/access/needs/calls'
 import { ROUTE_NEEDS } from '../../packages/server/src/cluster/access/needs/http'
 import { COMMANDS } from '../../packages/server/src/protocols/redis/commands'
 import { cellOf } from '../../packages/server/test/node/wire-client'
 import { ON_KEYS } from '../../packages/server/test/protocols/redis/permissions/examples'
+import { callNeeds } from '../call-needs'
 import { byTier } from '../tiers'
 import { Http2Caller, NativeCaller, RedisCaller, type Words } from './callers'
 import { KIB, MeasuredNode, MIB, times, unique } from './measured-node'
@@ -203,7 +203,7 @@ function keyRequest(id: number, rest: Buffer): Buffer {
 }
 
 test('budgets: every call of the native protocol: memory and turns are bounded', async () => {
-  const kinds = Object.entries(CALL_NEEDS).map(([name, need]): Kind => {
+  const kinds = Object.entries(await callNeeds()).map(([name, need]): Kind => {
     const connect = async (): Promise<Round> => {
       const caller = await NativeCaller.dial(node)
       const ask = () => {

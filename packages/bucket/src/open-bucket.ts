@@ -1,6 +1,5 @@
 import type { Ports } from '@cassiopeia/env'
-import { CassioError } from '@cassiopeia/protocol'
-import { parseBucketAddress } from './address'
+import { CassioError, parseBucketAddress } from '@cassiopeia/protocol'
 import type { Bucket } from './bucket'
 import { DirectoryBucket } from './directory-bucket'
 import { S3Bucket } from './s3/s3-bucket'

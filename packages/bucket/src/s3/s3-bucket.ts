@@ -1,6 +1,10 @@
 import type { HttpClientResponse } from '@cassiopeia/env'
-import { CassioError, hideFields } from '@cassiopeia/protocol'
-import { type BucketAddress, formatBucketAddress } from '../address'
+import {
+  type BucketAddress,
+  CassioError,
+  formatBucketAddress,
+  hideFields,
+} from '@cassiopeia/protocol'
 import {
   type Bucket,
   type BucketCallOptions,

@@ -15,7 +15,6 @@ import type { PermissionList } from './permissions'
  * | refusals   | null           | `AuditEntry[]`: of all nodes, newest first              |
  * | has-map    | `{ epoch }`    | whether the node uses that cluster map; node to node    |
  */
-export type AccessMethod = 'whoami' | 'users' | 'access' | 'token' | 'refusals' | 'has-map'
 
 /** A password, or its SHA-256. */
 export type GivenPassword = { readonly password: string | Buffer } | { readonly sha256: Buffer }

@@ -11,7 +11,6 @@ import { CassioError } from '../common/errors'
  * | backup-report  | `BackupReport`  | `{ epoch }`     |
  * | restore-report | `RestoreReport` | `RestoreAnswer` |
  */
-export type BackupStateMethod = 'backup-report' | 'restore-report'
 
 export type BackupReport =
   | {

@@ -14,15 +14,6 @@ import type { Keyspace } from '../cluster/keyspace'
  *
  * @see docs/internals/backups.md
  */
-export type CutMethod =
-  | 'cut'
-  | 'cut-page'
-  | 'cut-keep'
-  | 'cut-lead'
-  | 'cut-prepare'
-  | 'cut-hold'
-  | 'cut-release'
-  | 'tombstone-hold'
 
 export interface CutParams {
   /** For an incremental backup (an increment): `CutAnswer.next` of the earlier cut. */

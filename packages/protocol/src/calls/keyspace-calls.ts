@@ -10,7 +10,6 @@ import type { ConsistencyLevel } from '../cluster/consistency-level'
  * | has-keyspaces  | `{ epoch }`       | whether the node serves that map's keyspaces; node to node |
  * | keyspace-sizes | none              | `KeyspaceBytes`; node to node                      |
  */
-export type KeyspaceMethod = 'keyspaces' | 'keyspace-edit' | 'has-keyspaces' | 'keyspace-sizes'
 
 /** The settings of a keyspace. A change keeps omitted settings; `null` removes one. */
 export interface KeyspaceSettings {

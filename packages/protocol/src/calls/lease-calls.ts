@@ -1,6 +1,7 @@
 import type { Moment, StampText } from '../cells/serial-record'
 import { CassioError } from '../common/errors'
 import type { GivenValue } from '../values/value'
+import type { CONTROL_METHODS } from './methods'
 
 /**
  * The control calls of leases. A lease has a name, and owns keys that are deleted when its holder
@@ -22,7 +23,10 @@ import type { GivenValue } from '../values/value'
  * prefix, but lease names do not. Writes and releases may have `level`, the consistency level of
  * the client's plain requests.
  */
-export type LeaseMethod = 'lease-take' | 'lease-beat' | 'lease-write' | 'lease-release' | 'leases'
+export type LeaseMethod = Exclude<
+  Extract<(typeof CONTROL_METHODS)[number], `lease${string}`>,
+  'lease-at-home'
+>
 
 /** Backup runners exclude each other by leases with this prefix. The grant `backup` allows them. */
 export const BACKUP_LEASE_PREFIX = 'cassio-backup/'

@@ -35,26 +35,6 @@ import type { ErrorCode } from '../common/errors'
  * it supports `FeatureLevel.partialRepair`, the next three with `FeatureLevel.datacenters`, and the
  * last two with `FeatureLevel.wholeRepairs`.
  */
-export type RepairMethod =
-  | 'repair-begin'
-  | 'repair-digests'
-  | 'repair-leaves'
-  | 'repair-list'
-  | 'repair-fetch'
-  | 'repair-apply'
-  | 'repair-prepare'
-  | 'repair-commit'
-  | 'repair-mark'
-  | 'repair-promises'
-  | 'repair-promise'
-  | 'repair-sums'
-  | 'repair-page'
-  | 'repair-restore'
-  | 'repair-send'
-  | 'repair-relay'
-  | 'repair-copy'
-  | 'repair-pull'
-  | 'repair-tail'
 
 interface RepairCall {
   /** The epoch of the sender's map. A node at another epoch refuses with CASSIO_STALE_MAP. */

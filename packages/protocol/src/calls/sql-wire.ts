@@ -1,5 +1,6 @@
 import { CassioError, type WireError } from '../common/errors'
 import { pack, unpack } from '../values/message-pack'
+import { CONTROL_METHODS } from './methods'
 import type { SqlSubscribeParams } from './sql-calls'
 
 /**
@@ -20,21 +21,10 @@ import type { SqlSubscribeParams } from './sql-calls'
  * All subscriptions of a client share one **feed**, so one waiting call serves any number of them.
  * A feed belongs to its connection. After any failure the client begins another one.
  */
-const METHODS = [
-  'sql-query',
-  'sql-write',
-  'sql-schema',
-  'sql-plan-schema',
-  'sql-apply-schema',
-  'sql-state',
-  'sql-changes',
-  'sql-subscribe',
-  'sql-unsubscribe',
-] as const
-export type SqlMethod = (typeof METHODS)[number]
+export type SqlMethod = Extract<(typeof CONTROL_METHODS)[number], `sql-${string}`>
 
 export function isSqlMethod(method: string): method is SqlMethod {
-  return (METHODS as readonly string[]).includes(method)
+  return method.startsWith('sql-') && (CONTROL_METHODS as readonly string[]).includes(method)
 }
 
 export interface SqlChangesParams {

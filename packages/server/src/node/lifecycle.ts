@@ -8,35 +8,21 @@ import {
   type JoinParams,
   LAG_MS_MAX,
   parseAddress,
+  sumOf,
 } from '@cassiopeia/protocol'
-import type { Counters } from '../base/common/counters'
 import { asDiskFailure } from '../base/common/disk-failure'
-import type { SharedTimer } from '../base/common/shared-timer'
 import type { Acceptor } from '../base/transport/acceptor'
 import type { LoopTime } from '../base/transport/loop-time'
-import type { NodeTls } from '../base/transport/node-tls'
-import type { AccessControl } from '../cluster/access/access-control'
 import type { GossipService } from '../cluster/gossip/gossip-service'
-import type { MembersService } from '../cluster/members/members-service'
 import type { ClusterView } from '../cluster/topology/cluster-view'
 import type { Joining } from '../cluster/topology/joining'
 import { readKnownCluster, rememberCluster } from '../cluster/topology/known-cluster'
 import type { Membership } from '../cluster/topology/membership'
-import type { CqlLoader } from '../protocols/cql/cql-loader'
-import type { HttpGateway } from '../protocols/http/http-gateway'
 import type { ClientSession } from '../protocols/native/client-session'
-import type { RespGateway } from '../protocols/redis/resp-gateway'
 import type { Coordinator } from '../replication/coordinator/coordinator'
 import type { SerialService } from '../replication/paxos/serial-service'
 import type { TransactionCoordinator } from '../replication/transactions/transaction-coordinator'
-import type { BucketLoader } from '../services/bucket/bucket-loader'
-import type { GenerationService } from '../services/collections/generation-service'
-import type { LeftoverWatch } from '../services/compat/leftover-watch'
-import type { FileSweeper } from '../services/files/file-sweeper'
-import type { KeyspaceLoader } from '../services/keyspaces/keyspace-loader'
-import type { LeaseLoader } from '../services/leases/lease-loader'
-import type { NodeReports } from '../services/reports/node-reports'
-import type { TableLoader } from '../services/tables/table-loader'
+import { everySecond, type Job, type LayerSet } from './layer'
 import { loadRejoin, type NodeParts } from './node-parts'
 import type { NodeServices } from './node-services'
 
@@ -75,8 +61,8 @@ export class Lifecycle {
 
   /** Listens, and begins to dial. If that fails, the caller must close the node's parts. */
   async open(): Promise<void> {
-    const { settings, identity, counters, time, tls, ports, selfRepair } = this.parts
-    const { membership, gate, acceptor, gossipService, transport, regular, sql } = this.services
+    const { settings, identity, tls, ports, selfRepair } = this.parts
+    const { membership, gate, acceptor, gossipService, transport, regular, layers } = this.services
     membership.changes.authority.hasLostState = selfRepair.has('votes')
     membership.changes.authority.generation = identity.generation
     const stored = await membership.readStored()
@@ -91,7 +77,7 @@ export class Lifecycle {
       await membership.start(stored)
     } catch (error) {
       const mapKept = membership.close()
-      this.services.redis.remoteSubscribers.close()
+      for (const stop of layers.stops) stop.leavePeers?.()
       await acceptor.close()
       gate.open()
       transport.repeatedLines.close()
@@ -100,16 +86,10 @@ export class Lifecycle {
     }
     gossipService.start()
     this.parts.stamper.shareTimer(regular)
-    this.regularWork = startRegularWork(regular, {
-      ...this.services,
-      time,
-      counters,
-      tls,
-      selfRepair,
-    })
+    this.regularWork = startRegularWork(this.parts, this.services)
     this.lagWork = regular.add({ ...LAG_PACE, run: (lateMs) => this.measureLag(lateMs) })
     void this.join()
-    if (settings.sql) this.formed.then(() => sql.load().keepOpen()).catch(() => {})
+    for (const layer of layers.all) this.formed.then(() => layer.onFormed?.()).catch(() => {})
   }
 
   private measureLag(lateMs: number): void {
@@ -179,24 +159,18 @@ export class Lifecycle {
     logger.info('stopping', {})
     this.settleFormed.reject(new CassioError('CASSIO_CLOSED', 'the node was stopped'))
     services.gate.open()
-    const sql = services.sql.service
-    // An SQL write waits for its view, which follows the cluster by a watch.
-    const keepsWatches = !this.failed && sql !== undefined && sql.writesInFlight > 0
+    const { stops } = services.layers
+    const keepsWatches = !this.failed && stops.some((stop) => stop.needsWatches?.())
     if (!keepsWatches) services.watches.close()
     services.context.collections.close()
-    services.leases.close()
-    services.generations.close()
-    sql?.endStreams()
+    for (const stop of stops) stop.begin?.()
     const keptWatches = keepsWatches ? services.watches : undefined
     // A node that was drained and then removed counts as failed.
     if (this.failed) announceStop(services)
-    else await drain({ ...services, serial, transactions, sql, keptWatches, timers, time })
-    services.bucket.close()
-    // A request may have loaded SQL meanwhile.
-    const sqlClosed = services.sql.service?.close()
-    const tablesClosed = services.tables.close()
+    else await drain({ ...services, serial, transactions, keptWatches, timers, time })
+    const layersClosed = stops.toReversed().map((stop) => stop.close?.())
     services.gossipService.close()
-    services.redis.remoteSubscribers.close()
+    for (const stop of stops) stop.leavePeers?.()
     this.regularWork?.cancel()
     this.lagWork?.cancel()
     services.coordinator.close()
@@ -207,10 +181,15 @@ export class Lifecycle {
     parts.joining?.close()
     const mapKept = services.membership.close()
     const blocksKept = services.keyspaces.service?.close()
-    await Promise.all([services.mover.close(), services.repair.close(), sqlClosed, blocksKept])
-    if (tablesClosed !== undefined) await tablesClosed
+    await Promise.all([
+      services.mover.close(),
+      services.repair.close(),
+      blocksKept,
+      ...layersClosed,
+    ])
     await services.acceptor.close()
-    services.nodeCalls.close()
+    services.coreCalls.close()
+    for (const stop of stops) stop.release?.()
     services.transport.repeatedLines.close()
     services.context.keyService.silence.close()
     const spansSent = parts.tracing?.close()
@@ -238,7 +217,7 @@ export class Lifecycle {
 const ANSWERS_MS_MAX = 3_000
 /** Clients get this much time to close their connections. */
 const GOODBYES_MS_MAX = 500
-/** On a stop, a Redis connection closes after this much silence: no command is likely then. */
+/** On a stop, a layer closes a connection after this much silence: no request is likely then. */
 const SILENCE_MS = 20
 /** A forwarded operation may be this late: TCP waits 200 ms before it resends a lost packet. */
 const LATE_CALL_MS = 250
@@ -252,15 +231,12 @@ interface DrainParts {
   readonly acceptor: Acceptor
   readonly gossipService: GossipService
   readonly clients: ReadonlySet<ClientSession>
-  readonly redis: RespGateway
-  readonly http: HttpGateway
-  readonly cql: CqlLoader
+  readonly layers: LayerSet
   readonly coordinator: Coordinator
   readonly serial: SerialService
   readonly transactions: TransactionCoordinator
   readonly nodeCalls: { readonly forwardedInFlight: number; readonly forwardedMs: number }
-  readonly sql: { readonly writesInFlight: number } | undefined
-  /** The watches, if they are still open for SQL writes. */
+  /** The watches, if they are still open for a layer's requests. */
   readonly keptWatches: { close(): void } | undefined
 }
 
@@ -269,42 +245,41 @@ interface DrainParts {
  *
  * 1. Other nodes learn that this one stops, and send their requests elsewhere. New connections are
  *    refused, so that callers try another node.
- * 2. Clients leave. Clients of the SDK are notified, and the next HTTP answer has `Connection:
- *    close`. The Redis protocol has no such message, so each Redis connection is closed at a moment
- *    when its client is silent. CQL drivers get the event DOWN, and are then treated likewise.
+ * 2. Clients leave. Clients of the SDK are notified. Each layer ends the connections of its own
+ *    protocol (`LayerStop`).
  * 3. All requests that were accepted are answered.
  */
 async function drain(parts: DrainParts): Promise<void> {
-  const { timers, time, clients, redis, http, cql, coordinator, serial, transactions } = parts
+  const { timers, time, clients, coordinator, serial, transactions } = parts
+  const { stops } = parts.layers
   parts.gossipService.leave()
-  cql.gateway?.announceStop()
+  for (const stop of stops) stop.announce?.()
   await parts.acceptor.stopListening()
   announceStop(parts)
-  http.endStreams()
+  for (const stop of stops) stop.onNotListening?.()
   const startedMs = time.refresh()
   let { keptWatches } = parts
   for (let isBusy = true; isBusy; ) {
     await sleep(timers, POLL_INTERVAL_MS)
     const elapsedMs = time.refresh() - startedMs
-    if (parts.sql?.writesInFlight === 0 || elapsedMs >= ANSWERS_MS_MAX) {
+    if (!stops.some((stop) => stop.needsWatches?.()) || elapsedMs >= ANSWERS_MS_MAX) {
       keptWatches?.close()
       keptWatches = undefined
     }
     const mayLeave = elapsedMs < GOODBYES_MS_MAX
-    redis.endSessions(mayLeave ? SILENCE_MS : 0)
-    cql.gateway?.endSessions(mayLeave ? SILENCE_MS : 0, elapsedMs >= GOODBYES_MS_MAX / 2)
+    const isLate = elapsedMs >= GOODBYES_MS_MAX / 2
+    for (const stop of stops) stop.endSessions?.(mayLeave ? SILENCE_MS : 0, isLate)
     const leaving = [...clients].filter(({ knowsLeaving }) => knowsLeaving).length
-    const sqlWrites = parts.sql?.writesInFlight ?? 0
-    const changes = serial.inFlight + transactions.size + sqlWrites + redis.popsInFlight
-    const statements = cql.gateway?.statements ?? 0
-    const forwarded = parts.nodeCalls.forwardedInFlight
-    const requests = coordinator.unanswered + changes + forwarded + http.exchanges + statements
+    const sessions = leaving + sumOf(stops, (stop) => stop.sessions?.() ?? 0)
+    const changes = serial.inFlight + transactions.size + parts.nodeCalls.forwardedInFlight
+    const requests =
+      coordinator.unanswered + changes + sumOf(stops, (stop) => stop.requests?.() ?? 0)
     // Other nodes forward operations until they have learned of the stop.
     const lateMs = startedMs - parts.nodeCalls.forwardedMs < FORWARDING_MS ? LATE_CALL_MS : 0
     const isUnheard = elapsedMs < 2 * serial.longestTripMs + lateMs
     isBusy =
       (mayLeave && isUnheard) ||
-      (mayLeave && leaving + http.size + redis.sessions.size + cql.connections > 0) ||
+      (mayLeave && sessions > 0) ||
       (elapsedMs < ANSWERS_MS_MAX && requests > 0)
   }
 }
@@ -323,52 +298,31 @@ function stayingAddresses(view: ClusterView): string[] {
     .map((seat) => view.addressOf(seat))
 }
 
-interface RegularWorkParts {
-  readonly time: LoopTime
-  readonly counters: Counters
-  readonly members: MembersService
-  readonly membership: Membership
-  readonly selfRepair: NodeParts['selfRepair']
-  readonly reports: NodeReports
-  readonly files: FileSweeper
-  readonly leftovers: LeftoverWatch
-  readonly bucket: BucketLoader
-  readonly generations: GenerationService
-  readonly keyspaces: KeyspaceLoader
-  readonly leases: LeaseLoader
-  readonly tables: TableLoader
-  readonly access: AccessControl
-  readonly tls: NodeTls | undefined
-}
-
 /** Starts all periodic work except heartbeats. @returns a timer that cancels all of it. */
-function startRegularWork(timer: SharedTimer, parts: RegularWorkParts): Timer {
-  const { time, counters, members, reports, files, access } = parts
-  const every = (intervalMs: number, toleranceMs: number, run: (lateMs: number) => void) =>
-    timer.add({ intervalMs: () => intervalMs, toleranceMs, run })
-  const work = [
-    // `every` takes an interval, and a tolerance by which a run may be late. So this runs twice a
-    // second if other work wakes the node that often, and otherwise once a second.
-    every(500, 500, () => members.tick()),
-    every(1_000, 500, (lateMs) => reports.tick(time.nowMs, lateMs)),
-    every(1_000, 500, () => {
-      parts.membership.keepMarks(time.nowMs, counters.cellsTaken)
-      parts.selfRepair.tick(time.nowMs, parts.membership.changes.authority)
+function startRegularWork(
+  { time, counters, selfRepair, tls }: NodeParts,
+  { regular, members, membership, reports, access, keyspaces, layers }: NodeServices,
+): Timer {
+  const jobs: Job[] = [
+    // This runs twice a second if other work wakes the node that often, and otherwise once a second.
+    { intervalMs: 500, toleranceMs: 500, run: () => members.tick() },
+    everySecond((nowMs, lateMs) => reports.tick(nowMs, lateMs)),
+    everySecond(() => {
+      membership.keepMarks(time.nowMs, counters.cellsTaken)
+      selfRepair.tick(time.nowMs, membership.changes.authority)
     }),
-    every(1_000, 500, () => access.tick()),
-    every(1_000, 500, () => {
-      parts.keyspaces.service?.tick(time.nowMs)
-      parts.tables.service?.tick(time.nowMs)
-    }),
-    every(1_000, 500, () => parts.leases.tick()),
-    every(1_000, 500, () => parts.generations.tick(time.nowMs)),
-    every(1_000, 500, () => parts.bucket.tick(time.nowMs)),
-    every(1_000, 500, () => parts.leftovers.tick(time.nowMs)),
-    // The file sweeper removes files at most once an hour, so a rare tick is enough.
-    every(60_000, 1_000, () => files.tick(time.nowMs)),
+    everySecond(() => access.tick()),
+    everySecond((nowMs) => keyspaces.service?.tick(nowMs)),
+    ...layers.all.flatMap((layer) => layer.jobs ?? []),
   ]
-  const { tls } = parts
-  if (tls !== undefined) work.push(every(1_000, 500, () => tls.tick(time.nowMs)))
+  if (tls !== undefined) jobs.push(everySecond((nowMs) => tls.tick(nowMs)))
+  const work = jobs.map(({ intervalMs, toleranceMs, run }) =>
+    regular.add({
+      intervalMs: () => intervalMs,
+      toleranceMs,
+      run: (lateMs) => run(time.nowMs, lateMs),
+    }),
+  )
   return {
     cancel: () => {
       for (const each of work) each.cancel()

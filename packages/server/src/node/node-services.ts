@@ -1,5 +1,4 @@
 import { formOf } from '@cassiopeia/collections'
-import { Files } from '@cassiopeia/files'
 import { type MembersAnswer, sumOf, ValueKind, valueBytesMax } from '@cassiopeia/protocol'
 import type { SharedTimer } from '../base/common/shared-timer'
 import { usesShortcut } from '../base/common/shortcuts'
@@ -11,16 +10,11 @@ import type { GossipCore } from '../cluster/gossip/gossip-core'
 import { GossipService, gossipCoreFor } from '../cluster/gossip/gossip-service'
 import { MemberLoads } from '../cluster/gossip/member-loads'
 import { LagMeter } from '../cluster/health/lag-meter'
-import { unreadiness } from '../cluster/health/readiness'
+import { type HealthSource, unreadiness } from '../cluster/health/readiness'
 import { MembersService } from '../cluster/members/members-service'
 import { PeerCertificates } from '../cluster/members/peer-certificates'
 import { Membership, type MembershipOwner } from '../cluster/topology/membership'
-import { CqlLoader } from '../protocols/cql/cql-loader'
-import type { HealthSource } from '../protocols/http/health'
-import { HttpGateway } from '../protocols/http/http-gateway'
 import type { ClientSession } from '../protocols/native/client-session'
-import { guideSentinelClients } from '../protocols/redis/commands/server/sentinel'
-import { RespGateway } from '../protocols/redis/resp-gateway'
 import { Coordinator } from '../replication/coordinator/coordinator'
 import { RepairService } from '../replication/repair/repair-service'
 import { pageBytesOf } from '../replication/replica/page-reader'
@@ -29,13 +23,9 @@ import { sliceLimitsOf } from '../replication/replica/slice-reader'
 import { WriteRelay } from '../replication/replica/write-relay'
 import { type Mover, openMover } from '../replication/streaming/mover'
 import type { Watches } from '../replication/watch/watches'
-import { BucketLoader } from '../services/bucket/bucket-loader'
-import { GenerationService } from '../services/collections/generation-service'
-import { LeftoverWatch } from '../services/compat/leftover-watch'
-import { FileSweeper } from '../services/files/file-sweeper'
-import { NodeFileStore } from '../services/files/node-file-store'
 import { AssembledValues } from '../services/keys/assembled-values'
 import { AssemblyQueue } from '../services/keys/assembly-queue'
+import { CallTable } from '../services/keys/call-table'
 import { clientBudgets } from '../services/keys/client-budgets'
 import { ASSEMBLY_SHARE, CollectionReader } from '../services/keys/collection-reader'
 import { KeyService } from '../services/keys/key-service'
@@ -43,17 +33,13 @@ import { NodeContext } from '../services/keys/node-context'
 import { RequestBudget } from '../services/keys/request-budget'
 import { TtlConfirmation } from '../services/keys/ttl-confirmation'
 import { KeyspaceLoader } from '../services/keyspaces/keyspace-loader'
-import { LeaseLoader } from '../services/leases/lease-loader'
 import { NodeReports } from '../services/reports/node-reports'
-import type { SqlService } from '../services/sql/sql-service'
-import { TableLoader } from '../services/tables/table-loader'
-import { NodeCalls } from './node-calls'
+import { CoreCalls } from './core-calls'
+import { LayerSet, type Layers } from './layer'
+import { CATCH_UP_MS, NodeCalls } from './node-calls'
 import type { NodeParts } from './node-parts'
 import { openWatches } from './open-watches'
 import { StartGate } from './start-gate'
-
-/** How long this node waits for a cluster map that another node already has. */
-const CATCH_UP_MS = 2_000
 
 /** The node's callbacks for its services. A service must not call them from its constructor. */
 export interface ServicesOwner extends AcceptorOwner, MembershipOwner, HealthSource {
@@ -85,22 +71,14 @@ interface KeyServices {
   readonly watches: Watches
   readonly access: AccessControl
   readonly context: NodeContext
-  readonly files: FileSweeper
-  readonly leftovers: LeftoverWatch
-  readonly bucket: BucketLoader
-  readonly generations: GenerationService
   readonly keyspaces: KeyspaceLoader
-  readonly leases: LeaseLoader
-  readonly sql: SqlLoader
-  readonly tables: TableLoader
 }
 
 interface Protocols {
   readonly clients: Set<ClientSession>
-  readonly redis: RespGateway
-  readonly http: HttpGateway
-  readonly cql: CqlLoader
+  readonly layers: LayerSet
   readonly gate: StartGate
+  readonly coreCalls: CoreCalls
   readonly nodeCalls: NodeCalls
   readonly acceptor: Acceptor
 }
@@ -119,7 +97,11 @@ interface Wiring {
 }
 
 /** Builds a node's services, and connects them with each other. It starts none of them. */
-export function connectServices(parts: NodeParts, owner: ServicesOwner): NodeServices {
+export function connectServices(
+  parts: NodeParts,
+  layers: Layers,
+  owner: ServicesOwner,
+): NodeServices {
   const transport = transportPorts(
     parts.ports,
     parts,
@@ -131,7 +113,7 @@ export function connectServices(parts: NodeParts, owner: ServicesOwner): NodeSer
   const replication = connectReplication(wiring)
   const cluster = connectCluster(wiring, replication)
   const keys = connectKeyServices(wiring, { ...replication, ...cluster })
-  const protocols = connectProtocols(wiring, { ...replication, ...cluster, ...keys })
+  const protocols = connectProtocols(wiring, layers, { ...replication, ...cluster, ...keys })
   const services: NodeServices = { transport, ...replication, ...cluster, ...keys, ...protocols }
   connectMeters(parts, services)
   if (parts.tls !== undefined) {
@@ -146,10 +128,10 @@ export function connectServices(parts: NodeParts, owner: ServicesOwner): NodeSer
   return services
 }
 
-/** Adds the memory meters of the services that every node has. The others add their own. */
+/** Adds the memory meters of the services of the core. Layers add their own. */
 function connectMeters(
   { store, hints, journal }: NodeParts,
-  { context: { budgets }, coordinator, membership, redis, transport, watches }: NodeServices,
+  { context: { budgets }, coordinator, membership, transport, watches }: NodeServices,
 ): void {
   budgets.meters.add({
     store: () => store.stats().memoryBytes,
@@ -160,8 +142,6 @@ function connectMeters(
     output: () => sumOf(membership.view?.peers ?? [], (peer) => peer?.link?.outputBytes ?? 0),
     hints: () => hints.memoryBytes,
     redisState: () => budgets.redis.bytes,
-    messages: () => redis.unreadMessages.bytes,
-    scripts: () => redis.scripts.bytes + redis.scriptRunner.memoryBytes,
     watchers: () => watches.budget.bytes,
     watchBacklogs: () => watches.backlogs.bytes,
     watchJournal: () => journal.memoryBytes,
@@ -229,6 +209,7 @@ function connectCluster(
     disk,
     tuning,
   })
+  const provided = () => all().layers.provided
   const gossip = gossipCoreFor(identity, settings)
   const loads = new MemberLoads({
     core: gossip,
@@ -251,20 +232,17 @@ function connectCluster(
       const answer = await all().members.answer('members', { action: 'progress' }, '', deadlineMs)
       return (answer as MembersAnswer).epoch
     },
-    leases: () => all().leases.counts,
-    bucket: () => all().bucket,
-    leftovers: () => all().leftovers.findings(),
-    tables: (nowMs) => all().tables.service?.findings(nowMs) ?? [],
-    indexes: () => all().tables.service?.indexReports.ofCluster(),
+    leases: () => provided().leaseCounts(),
+    bucket: () => provided().bucketReports,
+    leftovers: () => provided().leftoverFindings(),
+    tables: (nowMs) => provided().tableFindings(nowMs),
+    indexes: () => provided().indexStatuses(),
     keyspaceBytes: () => all().keyspaces.service?.sizes.gossiped ?? '',
     keyspaces: () => all().keyspaces.service?.status(),
     memoryUse: () => all().context.budgets.meters.read(),
     quotas: () => all().access.quotas.usage(),
     plain: () => all().acceptor.plain,
-    clients: () => {
-      const { clients, redis, http, cql } = all()
-      return clients.size + redis.sessions.size + http.clients + cql.connections
-    },
+    clients: () => all().clients.size + sumOf(all().layers.all, (layer) => layer.clients?.() ?? 0),
   })
   membership.features.withLeftovers = () => reports.withLeftovers()
   const { regular } = transport
@@ -287,7 +265,7 @@ function connectCluster(
     damage,
     audit: parts.audit,
     hasAcceptedDamage: parts.selfRepair.hasAccepted,
-    requireNoLeftovers: () => all().leftovers.requireNone(),
+    requireNoLeftovers: () => provided().requireNoLeftovers(),
     loads,
     keyspaceSizes: () => all().keyspaces.load().sizes.ofAll(),
     disk,
@@ -318,7 +296,7 @@ function connectCluster(
 }
 
 function connectKeyServices(
-  { parts, transport, owner }: Wiring,
+  { parts, transport, owner, all }: Wiring,
   {
     coordinator,
     repair,
@@ -329,7 +307,7 @@ function connectKeyServices(
     gossipService,
   }: Replication & Cluster,
 ): KeyServices {
-  const { settings, store, stamper, counters, serial, transactions, calls, audit, ports } = parts
+  const { settings, store, stamper, counters, transactions, calls, audit, ports } = parts
   const { clock, usage } = ports
   const { repeatedLines } = transport
   const view = () => membership.view
@@ -374,7 +352,7 @@ function connectKeyServices(
       calls,
       membership,
       isStopping: () => context.isStopping,
-      tables: () => tables.load().schema.current.tables,
+      tables: () => all().layers.provided.tableTtls(),
     },
     transport,
   )
@@ -394,7 +372,8 @@ function connectKeyServices(
     machine,
     ttlConfirmation,
     namedNode: gossipService.namedNode,
-    bucket: { read: (name, deadlineMs) => bucket.read(name, deadlineMs) },
+    findChunk: (key) => all().layers.provided.findChunk(key),
+    callTable: new CallTable(),
     budgets,
     settings,
     counters,
@@ -410,31 +389,6 @@ function connectKeyServices(
     access,
     call: (...call) => owner.onClientCall(...call),
   })
-  const filesOwner = {
-    isReadOnly: settings.readOnly,
-    wallMs: () => clock.wallMs(),
-    view,
-    files: () => new Files(new NodeFileStore(context)),
-    warn: (message: string, fields: object) => repeatedLines.warn(message, { ...fields }),
-  }
-  const files = new FileSweeper(filesOwner, parts.time.nowMs)
-  const leftovers = new LeftoverWatch(
-    {
-      settings,
-      store,
-      calls,
-      repair,
-      keyService,
-      view,
-      reserved: parts.local.reserved!,
-      wallMs: () => clock.wallMs(),
-    },
-    parts.time.nowMs,
-  )
-  const bucket = new BucketLoader({ node: context, membership, loads, calls, ports })
-  const { nodeId } = parts.identity
-  const leases = new LeaseLoader({ node: context, store, serial, calls, nodeId })
-  const generations = connectGenerations(parts, context)
   const keyspaces = new KeyspaceLoader({
     ttlConfirmation,
     store,
@@ -449,86 +403,47 @@ function connectKeyServices(
     recorded: parts.blocks,
     rules: coordinator.shared.keyspaces,
   })
-  const tables = new TableLoader({
-    nodeId,
-    ports,
-    calls,
-    stamper,
-    store,
-    serial,
-    repair,
-    membership,
-    members,
-    keyspaces,
-    node: context,
-    time: parts.time,
-    local: parts.local,
-    catalogue: parts.catalogue,
-  })
-  members.decideSchema = (call, propose) => tables.load().schema.decide(call, propose)
-  return {
-    watches,
-    access,
-    context,
-    files,
-    leftovers,
-    bucket,
-    generations,
-    keyspaces,
-    leases,
-    sql: new SqlLoader(context, parts),
-    tables,
-  }
+  return { watches, access, context, keyspaces }
 }
 
 function loadMachine(): typeof import('../services/reports/machine') {
   return require('../services/reports/machine')
 }
 
-function connectGenerations(parts: NodeParts, node: NodeContext): GenerationService {
-  const { settings, store, local, stamper, counters, serial, time, ports } = parts
-  const { coordinator, keyService, transport } = node
-  return new GenerationService({
-    settings,
-    store,
-    local,
-    stamper,
-    counters,
-    serial,
-    keyService,
-    headers: serial.headers,
-    partitions: coordinator.partitions,
-    clock: ports.clock,
-    timers: ports.timers,
-    monotonicMs: () => time.refresh(),
-    deadlineMs: () => time.refresh() + settings.respTimeoutMs,
-    view: () => coordinator.shared.view,
-    onFailed: ({ message }) =>
-      transport.repeatedLines.warn('cannot free the space of deleted collections now', {
-        reason: message,
-      }),
-  })
-}
-
 function connectProtocols(
   { parts, transport, owner }: Wiring,
+  given: Layers,
   below: Replication & Cluster & KeyServices,
 ): Protocols {
   const { settings, identity, store, stamper, serial, transactions, calls, ports, time } = parts
-  const { membership, members, repair, access, context, leases } = below
-  const nowMs = () => time.refresh()
-  const sql = () => below.sql.load()
-  const redis = new RespGateway(context, serial.forwarder, {
-    tuning: ports.tuning,
-    calls,
-    regular: below.regular,
-    view: () => membership.view,
-    nowMs,
-  })
-  guideSentinelClients(redis)
-  const gate = new StartGate(ports.timers, nowMs, () => hasStarted(parts, below))
-  const cql = new CqlLoader(below.tables)
-  const http = new HttpGateway(owner, context, ports.clock, sql, gate, redis, cql)
+  const { membership, members, repair, access, context, keyspaces } = below
+  const gate = new StartGate(
+    ports.timers,
+    () => time.refresh(),
+    () => hasStarted(parts, below),
+  )
+  const layers = new LayerSet(
+    given.connect({
+      ports,
+      time,
+      calls,
+      stamper,
+      store,
+      serial,
+      gate,
+      membership,
+      members,
+      repair,
+      keyspaces,
+      local: parts.local,
+      repairState: parts.repairState,
+      nodeId: identity.nodeId,
+      node: context,
+      health: owner,
+      loads: below.loads,
+    }),
+  )
+  members.decideSchema = layers.provided.decideSchema
   const accessCalls = new AccessCalls({
     access,
     membership,
@@ -537,29 +452,15 @@ function connectProtocols(
     decide: (edit, deadlineMs) =>
       members.answer('access', edit, '', deadlineMs) as Promise<EditDecision>,
   })
-  const nodeCalls = new NodeCalls({
+  const nodeCalls = new NodeCalls({ node: context, membership, stamper })
+  const coreCalls = new CoreCalls({
     ports,
     selfRepair: parts.selfRepair,
     pageBytes: pageBytesOf(ports),
-    keyspaces: below.keyspaces,
-    cql,
-    tables: below.tables,
-    bucket: below.bucket,
-    leases,
-    sql,
-    cuts: {
-      repairState: parts.repairState,
-      store,
-      membership,
-      members,
-      calls,
-      time,
-      ports,
-      stamper: parts.stamper,
-      cutoffs: parts.local.cutoffs,
-    },
+    keyspaces,
     node: context,
-    redis,
+    nodeCalls,
+    layers,
     members,
     accessCalls,
     membership,
@@ -571,9 +472,11 @@ function connectProtocols(
     calls,
     stamper,
   })
+  context.callTable.add([...coreCalls.rows(), ...layers.all.flatMap((layer) => layer.calls ?? [])])
+  context.callTable.checkComplete()
   const acceptorOptions = { ...settings, nodeId: identity.nodeId, limits: settings }
   const acceptor = new Acceptor(owner, acceptorOptions, transport)
-  return { clients: new Set(), redis, http, cql, gate, nodeCalls, acceptor }
+  return { clients: new Set(), layers, gate, coreCalls, nodeCalls, acceptor }
 }
 
 /**
@@ -586,22 +489,4 @@ function hasStarted({ stamper, time }: NodeParts, { membership, gossipService }:
   if (unreadiness(view, stamper) !== undefined) return false
   if (view.everyone.every((seat) => view.isLive(seat))) return true
   return gossipService.peerReadiness.reason(view, time.nowMs) === undefined
-}
-
-/** Loads the code for SQL when it is first used, which on many nodes is never. */
-export class SqlLoader {
-  /** Undefined until `load` is called. */
-  service: SqlService | undefined
-
-  constructor(
-    private readonly context: NodeContext,
-    private readonly parts: Pick<NodeParts, 'ports' | 'calls'>,
-  ) {}
-
-  load(): SqlService {
-    const loaded =
-      require('../services/sql/sql-service') as typeof import('../services/sql/sql-service')
-    this.service ??= new loaded.SqlService(this.context, this.parts.ports, this.parts.calls)
-    return this.service
-  }
 }

@@ -28,8 +28,6 @@ import type { ClusterView } from '../cluster/topology/cluster-view'
 import type { Membership, MembershipOwner } from '../cluster/topology/membership'
 import { ClientSession } from '../protocols/native/client-session'
 import { PeerSession } from '../protocols/native/peer-session'
-import { findCommand } from '../protocols/redis/commands/find-command'
-import { RespConnection } from '../protocols/redis/resp-connection'
 import type { Coordinator } from '../replication/coordinator/coordinator'
 import { SEAT_BYTES } from '../replication/replica/relay-format'
 import type { ReplicaService } from '../replication/replica/replica-service'
@@ -38,17 +36,17 @@ import type { Watches } from '../replication/watch/watches'
 import type { NodeContext } from '../services/keys/node-context'
 import type { NodeReports } from '../services/reports/node-reports'
 import { ABILITIES } from './compat/abilities'
+import type { Layers } from './layer'
 import { Lifecycle } from './lifecycle'
 import { closeNodeParts, type NodeParts, openNodeParts } from './node-parts'
 import { connectServices, type NodeServices } from './node-services'
-import { HeldConnection } from './start-gate'
 
 /**
  * One node. `NodeParts` are its data, `NodeServices` run on them, and `Lifecycle` starts and stops
  * both. This class passes connections, messages of peers and new cluster maps to the services:
  *
  * - `base/transport/` carries framed messages, and its `Acceptor` accepts connections;
- * - `protocols/` serves clients: the native protocol, Redis, HTTP and CQL;
+ * - `protocols/native/` serves the SDK, and the layers (`layer.ts`) serve all other clients;
  * - in `replication/`, `coordinator/` carries out their requests, `replica/` serves other
  *   coordinators, `hints/` keeps writes for replicas that missed them, and `repair/` makes replicas
  *   equal;
@@ -74,9 +72,12 @@ export class Node implements AcceptorOwner, MembershipOwner {
   private readonly membership: Membership
   private readonly lifecycle: Lifecycle
 
-  private constructor(private readonly parts: NodeParts) {
+  private constructor(
+    private readonly parts: NodeParts,
+    layers: Layers,
+  ) {
     hideFields(this)
-    const services = connectServices(parts, this)
+    const services = connectServices(parts, layers, this)
     this.services = services
     this.membership = services.membership
     this.lifecycle = new Lifecycle(parts, services, this)
@@ -92,16 +93,21 @@ export class Node implements AcceptorOwner, MembershipOwner {
   }
 
   /** Opens the data, listens, and begins to dial. Does not wait for the cluster to form. */
-  static async start(settings: NodeSettings): Promise<Node> {
+  static async start(settings: NodeSettings, layers: Layers): Promise<Node> {
     let node: Node | undefined
     let early: CassioError | undefined
     const onFatal = (error: CassioError) => {
       if (node === undefined) early ??= error
       else node.onFatal(error)
     }
-    const parts = await openNodeParts(settings, onFatal, () => node?.membership.view)
+    const parts = await openNodeParts(
+      settings,
+      (data) => layers.open(data),
+      onFatal,
+      () => node?.membership.view,
+    )
     try {
-      node = new Node(parts)
+      node = new Node(parts, layers)
       // The store may have failed before the node existed. Then the start must fail.
       if (early !== undefined) throw early
       await node.lifecycle.open()
@@ -243,7 +249,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
       version: VERSION,
       ...(COMMIT === undefined ? {} : { commit: COMMIT }),
       featureLevelMax: settings.featureLevelMax,
-      ...this.services.redis.remoteSubscribers.welcome(hello),
+      ...this.services.layers.welcome(hello),
       ...(hello.role === 'peer' && this.membership.ownStart),
       ...ABILITIES,
       ...(serial.areAllUpgraded ? { areAllSerial: true } : {}),
@@ -297,18 +303,13 @@ export class Node implements AcceptorOwner, MembershipOwner {
   /** Takes over a connection that speaks the Redis protocol. */
   adoptText(connection: Connection): InboundConnection {
     this.logConnection('redis', connection)
-    const { redis, gate } = this.services
-    const adopt = () => redis.adopt((id) => new RespConnection(id, connection, redis, findCommand))
-    return gate.isOpen ? adopt() : new HeldConnection(connection, gate, adopt)
+    return this.services.layers.provided.redis(connection)
   }
 
   /** Takes over a connection that speaks Cassandra's native protocol. */
   adoptCql(connection: Connection, refusal: CassioError | undefined): InboundConnection {
     this.logConnection('cql', connection)
-    const { cql, gate } = this.services
-    const gateway = cql.load()
-    const adopt = () => gateway.adopt(connection, refusal)
-    return gate.isOpen ? adopt() : new HeldConnection(connection, gate, adopt)
+    return this.services.layers.provided.cql(connection, refusal)
   }
 
   adoptHttp(
@@ -317,8 +318,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
     askAdmission: () => boolean,
   ): InboundConnection {
     this.logConnection(isHttp2 ? 'http2' : 'http', connection)
-    if (isHttp2) return this.services.http.adoptHttp2(connection, askAdmission)
-    return this.services.http.adopt(connection, askAdmission)
+    return this.services.layers.provided.http(connection, isHttp2, askAdmission)
   }
 
   onView(view: ClusterView): void {
@@ -338,9 +338,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
     this.services.acceptor.reserveFor(view.map.members.length)
     if (this.parts.tls?.follow(view.map) === true) this.services.acceptor.endPlain()
     this.watches.setView(view)
-    this.services.tables.setView(view)
-    this.services.redis.remoteSubscribers.onView()
-    this.services.redis.keyspaceEvents.onView()
+    for (const layer of this.services.layers.all) layer.setView?.(view)
     this.parts.hints.wake()
     this.lifecycle.onMap(view.map)
     const { epoch, members, rows } = view.map
@@ -394,7 +392,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
     this.parts.tracing?.onPeerLost(peer)
     this.parts.calls.onPeerLost(peer)
     this.parts.serial.sender.onPeerLost(peer)
-    this.services.redis.remoteSubscribers.onPeerLost(peer)
+    for (const layer of this.services.layers.all) layer.onPeerLost?.(peer)
     if (peer.member < 0) return
     this.coordinator.onPeerLost(peer.member)
     this.services.relay.onPeerLost(peer.member)
@@ -410,7 +408,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
       this.parts.stamper.onPeerClocks(peer.name, reading, read, welcome.nodeId)
     if (welcome.areAllSerial === true) this.parts.serial.onAllUpgraded()
     this.services.gossipService.greet(peer)
-    this.services.redis.remoteSubscribers.onPeerFound(peer, welcome)
+    for (const layer of this.services.layers.all) layer.onPeerFound?.(peer, welcome)
     this.parts.hints.wake()
   }
 

@@ -1,8 +1,8 @@
 import type { CassioClient } from '@cassiopeia/client'
 import { CassioError, MALFORMED_COMMAND, type SerialParams } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '../../src'
+import { CoreCalls } from '../../src/node/core-calls'
 import { Node } from '../../src/node/node'
-import { NodeCalls } from '../../src/node/node-calls'
 import { connectClient, failure, withCluster } from './support'
 
 type Serial = (params: SerialParams, deadlineMs: number, isFirst: boolean) => Promise<unknown>
@@ -22,7 +22,7 @@ function withEarlierNodes(count: number, areKnown: boolean): void {
     const given = welcome.call(this, hello)
     return isEarlier(this) && areKnown ? { ...given, knowsCount: false } : given
   })
-  const calls = NodeCalls.prototype as unknown as { serial: Serial }
+  const calls = CoreCalls.prototype as unknown as { serial: Serial }
   const { serial } = calls
   jest.spyOn(calls, 'serial').mockImplementation(function (this: unknown, ...args) {
     const { parts } = this as { readonly parts: { readonly ports: Node } }

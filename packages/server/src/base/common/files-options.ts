@@ -1,4 +1,10 @@
-import { type FilesSetting, LOCAL_FILES, parseDuration } from '@cassiopeia/protocol'
+import {
+  type FilesSetting,
+  formatBucketAddress,
+  LOCAL_FILES,
+  parseBucketAddress,
+  parseDuration,
+} from '@cassiopeia/protocol'
 
 /** A deleted file's objects stay in the bucket this long, as backups may still refer to them. */
 const KEEP_DEFAULT = '30d'
@@ -36,6 +42,5 @@ function addressOf(text: string): string {
   if (text === LOCAL_FILES) return text
   // A local directory cannot serve as the bucket: each machine would have its own.
   if (!/^s3:/i.test(text)) throw new RangeError(`expected s3://BUCKET/PREFIX or ${LOCAL_FILES}`)
-  const bucket = require('@cassiopeia/bucket') as typeof import('@cassiopeia/bucket')
-  return bucket.formatBucketAddress(bucket.parseBucketAddress(text))
+  return formatBucketAddress(parseBucketAddress(text))
 }

@@ -1,7 +1,6 @@
 import { CassioError, checkNotColocated } from '@cassiopeia/protocol'
 import type { Login } from './login'
-import { CALL_NEEDS } from './needs/calls'
-import type { KeyNeed } from './needs/need'
+import type { KeyNeed, Need } from './needs/need'
 import { REDIS_NEEDS } from './needs/redis'
 
 type Fields = Readonly<Record<string, unknown>>
@@ -13,15 +12,19 @@ type Fields = Readonly<Record<string, unknown>>
 const CHECKED_LATER: ReadonlySet<string> = new Set(['scan', 'scan-by-key', 'watch', 'access'])
 
 /**
- * Checks that the caller has the permission that `CALL_NEEDS` requires for this call.
- * @throws CassioError as `Login.check`. CASSIO_INVALID for a method that is not in `CALL_NEEDS`,
+ * Checks that the caller has the permission that a call needs.
+ * @throws CassioError as `Login.check`. CASSIO_INVALID for a call that only nodes may make,
  * and for a colocated (internal) key, which not even the root user may name.
  */
-export function checkCall(login: Login, method: string, params: unknown): void {
+export function checkCall(
+  login: Login,
+  method: string,
+  need: Need | 'peer',
+  params: unknown,
+): void {
   const { key, command, action, reads, writes } = (params ?? {}) as Fields
   for (const each of keysOfCall(params)) checkNotColocated(each)
   if (login.isUnchecked) return
-  const need = Object.hasOwn(CALL_NEEDS, method) ? CALL_NEEDS[method as 'get'] : 'peer'
   if (need === 'peer') {
     if (login.permissions.isRoot) return
     throw new CassioError('CASSIO_INVALID', `there is no method ${JSON.stringify(method)}`)

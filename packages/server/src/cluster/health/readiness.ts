@@ -112,3 +112,14 @@ function canRead(view: ClusterView, level: ConsistencyLevel): boolean {
   // The first partition usually decides, and `allRows` takes long in a large cluster.
   return isReadable(view.rowOf(0)) || view.allRows.some(isReadable)
 }
+
+/** What a node reveals to everyone, with or without a secret. */
+export interface HealthSource {
+  /** Whether the node is shutting down and should get no more requests. */
+  readonly isStopping: boolean
+  /**
+   * Why requests with this consistency level should go to another node; undefined if this one can
+   * serve them. The default is QUORUM, or LOCAL_QUORUM in a cluster with datacenters.
+   */
+  unreadiness(level?: ConsistencyLevel): string | undefined
+}

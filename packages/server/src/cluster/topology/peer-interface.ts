@@ -113,6 +113,11 @@ export class PeerInterface<Peer extends object> {
     return new this.Current(own, view)
   }
 
+  /** The names of the methods on the wire. */
+  get wireNames(): ControlMethod[] {
+    return [...this.names.keys()] as ControlMethod[]
+  }
+
   /** Whether the method with this name on the wire belongs to this interface. */
   has(method: string): boolean {
     return this.names.has(method)

@@ -486,7 +486,7 @@ export class StatementRequest implements Execution, Waiter {
   private awaitResult(plan: Plan, running: Promise<RowsResult | undefined>): void {
     const { node } = this.context
     const startedMs = countStart(node, plan, this)
-    const { keyspaces } = node.coordinator.shared
+    const { keyspaceRules: keyspaces } = node
     const { epoch } = keyspaces
     running.then(
       (result) => {
@@ -507,7 +507,7 @@ export class StatementRequest implements Execution, Waiter {
 
   /** Returns an error if a keyspace of the plan has lost its name since the map with this epoch. */
   private keyspaceRefusal({ uses }: Plan, epoch: number): CassioError | undefined {
-    const { keyspaces } = this.context.node.coordinator.shared
+    const { keyspaceRules: keyspaces } = this.context.node
     return uses.map(({ table }) => keyspaces.refusalById(table.keyspaceId, epoch)).find(Boolean)
   }
 
@@ -530,7 +530,7 @@ export class StatementRequest implements Execution, Waiter {
   private checkGuards({ uses, writeType }: Plan): void {
     const { node } = this.context
     const { login } = this.session
-    const { keyspaces, stamper } = node.coordinator.shared
+    const { keyspaceRules: keyspaces, stamper } = node
     checkUses(node, login, uses)
     if (writeType !== undefined) {
       checkWritable(node)

@@ -1,17 +1,6 @@
 import { type ConsistencyLevel, parseConsistencyLevel } from '@cassiopeia/protocol'
 import { needOfRoute } from '../../cluster/access/needs/http'
 
-/** What a node reveals to everyone, with or without a secret. */
-export interface HealthSource {
-  /** Whether the node is shutting down and should get no more requests. */
-  readonly isStopping: boolean
-  /**
-   * Why requests with this consistency level should go to another node; undefined if this one can
-   * serve them. The default is QUORUM, or LOCAL_QUORUM in a cluster with datacenters.
-   */
-  unreadiness(level?: ConsistencyLevel): string | undefined
-}
-
 /** A node knows at once whether it is ready. A machine has to ask its lanes. */
 interface Readiness {
   unreadiness(level?: ConsistencyLevel): string | undefined | Promise<string | undefined>

@@ -7,6 +7,7 @@ import {
   type HttpStream,
 } from '@cassiopeia/env'
 import { ConnectionSlot } from '../../cluster/access/user-quotas'
+import type { HealthSource } from '../../cluster/health/readiness'
 import type { NodeContext } from '../../services/keys/node-context'
 import type { SqlService } from '../../services/sql/sql-service'
 import type { CqlLoader } from '../cql/cql-loader'
@@ -16,7 +17,7 @@ import { AnonymousOutput } from './exchange/anonymous-output'
 import { HttpSession } from './exchange/http-session'
 import { INVALID } from './exchange/parameters'
 import { HttpProblem, PROBLEM_TYPE, problemDocument, tlsRequired } from './exchange/problem'
-import { answerOf, type HealthSource, type HttpAnswer, isHealthPath } from './health'
+import { answerOf, type HttpAnswer, isHealthPath } from './health'
 import type { Http2Gateway, Http2Session } from './http2-gateway'
 
 /** The limit for a request's headers. Browsers and proxies send less than this. */

@@ -1,6 +1,5 @@
 import {
   CassioError,
-  type ControlMethod,
   encodeFault,
   encodeResult,
   FRAME_OVERHEAD_BYTES,
@@ -9,6 +8,7 @@ import {
   VALUE_BYTES_MAX,
 } from '@cassiopeia/protocol'
 import type { Link } from '../../base/transport/link'
+import type { CallRow } from '../../services/keys/call-table'
 
 /** A result up to this size is always sent, because a refusal would need as much memory. */
 const SMALL_BYTES = 256
@@ -19,15 +19,6 @@ const SMALL_BYTES = 256
 const SMALL_CHANGE_BYTES = 4 * 1024
 /** The maximum size of a result. The receiver closes the connection if a frame is too large. */
 const RESULT_BYTES_MAX = VALUE_BYTES_MAX + FRAME_OVERHEAD_BYTES / 2
-/**
- * Calls that may have changed data by the time their result turns out too large to send. The calls
- * 'serial' and 'transaction' are not listed, because they return values only if they changed
- * nothing. A 'serial' call that pops items is an exception (`hasPopped`).
- */
-const CHANGING_METHODS: ReadonlySet<string> = new Set<ControlMethod>([
-  ...(['resp', 'sql-write', 'sql-apply-schema', 'lease-take', 'lease-write'] as const),
-  ...(['lease-release', 'access', 'token', 'members', 'at-home', 'cql-write'] as const),
-])
 
 /** Sends the result of a control call. Never rejects. */
 export async function answerCall(
@@ -35,11 +26,12 @@ export async function answerCall(
   id: number,
   method: string,
   outcome: Promise<unknown>,
+  row: Pick<CallRow, 'changesData'> | undefined,
 ): Promise<void> {
   try {
     const answer = await outcome
     const result = encodeResult(id, answer)
-    const refusal = refusalOf(link, method, answer, result.length)
+    const refusal = refusalOf(link, method, row?.changesData === true, answer, result.length)
     if (refusal === undefined) link.send(MessageType.RESULT, result)
     else link.send(MessageType.FAULT, encodeFault(id, refusal))
   } catch (error) {
@@ -55,12 +47,14 @@ export async function answerCall(
 function refusalOf(
   link: Link,
   method: string,
+  changesData: boolean,
   answer: unknown,
   bytes: number,
 ): CassioError | undefined {
   if (bytes <= SMALL_BYTES) return undefined
+  // The calls 'serial' and 'transaction' return values only if they changed nothing, or have popped.
   const hasPopped = method === 'serial' && (answer as SerialAnswer).reply !== undefined
-  const applied = CHANGING_METHODS.has(method) || hasPopped ? 'unknown' : 'none'
+  const applied = changesData || hasPopped ? 'unknown' : 'none'
   if (bytes > RESULT_BYTES_MAX) {
     const message = `the answer has ${bytes} bytes, and at most ${RESULT_BYTES_MAX} can be sent`
     return new CassioError('CASSIO_VALUE_TOO_LARGE', message, { applied })

@@ -2,31 +2,17 @@ import { isKeyspaceId, keyspaceIdOfKey } from '@cassiopeia/protocol'
 import { checkCall, keysOfCall } from '../../cluster/access/check-call'
 import type { Login } from '../../cluster/access/login'
 import type { KeyspaceRules } from '../../replication/coordinator/keyspace-rules'
+import type { CallRow } from '../../services/keys/call-table'
 import { isBeatOrLeave } from '../../services/keys/line-codec'
 import type { NodeContext } from '../../services/keys/node-context'
 import { checkRequest, type KeyUse } from '../../services/keys/request-guards'
-
-/** Calls that read or change single keys, or rows. Like GET and PUT, they wait for admission. */
-export const GATED_METHODS: ReadonlySet<string> = new Set([
-  ...['serial', 'transaction', 'touch'],
-  ...['collection-read', 'items', 'stage', 'cql-read', 'cql-write'],
-])
-/** Calls about the node itself. It answers them before the cluster has formed. */
-const NODE_METHODS = new Set(['status', 'traffic', 'hot-keys', 'log-level', 'profile'])
-const RATE_EXEMPT_METHODS = new Set([
-  'map',
-  'lease-beat',
-  'lease-release',
-  'sql-unsubscribe',
-  'watch-end',
-])
 
 /**
  * Whether a call is served even above its user's rate limit. Without these calls a client would
  * lose its leases, its locks or its cluster map, or could not free what it holds.
  */
-export function isUnrefused(method: string, params: unknown): boolean {
-  if (method !== 'serial') return RATE_EXEMPT_METHODS.has(method)
+export function isUnrefused(row: CallRow | undefined, method: string, params: unknown): boolean {
+  if (method !== 'serial') return row?.isRateExempt === true
   const command = Object(Object(params).command) as { do?: unknown; edit?: unknown }
   return command.do === 'line' && Buffer.isBuffer(command.edit) && isBeatOrLeave(command.edit)
 }
@@ -44,7 +30,11 @@ export function guardCall(
   epoch: number | undefined,
 ): void {
   const keyspace = { check: () => checkKeyspaces(node.coordinator.shared.keyspaces, params, epoch) }
-  checkRequest(node, useOf(method, params), keyspace, () => checkCall(login, method, params))
+  const { callTable } = node
+  const use = callTable.rowOf(method)?.isAboutNode === true ? 'none' : useOf(method, params)
+  checkRequest(node, use, keyspace, () =>
+    checkCall(login, method, callTable.needOf(method), params),
+  )
 }
 
 /** Checks the keyspaces that a call names. @throws CassioError CASSIO_NO_KEYSPACE. */
@@ -74,6 +64,5 @@ function useOf(method: string, params: unknown): KeyUse {
   if (method === 'serial')
     return command?.do === 'get' || command?.do === 'check' ? 'read' : 'write'
   if (method === 'transaction') return writes?.length > 0 ? 'write' : 'read'
-  if (method === 'put' || method === 'touch' || method === 'stage') return 'write'
-  return NODE_METHODS.has(method) ? 'none' : 'read'
+  return method === 'put' || method === 'touch' || method === 'stage' ? 'write' : 'read'
 }

@@ -1,4 +1,3 @@
-import { readChunkKey } from '@cassiopeia/files'
 import { cellBytes, ValueKind, writeCell } from '@cassiopeia/protocol'
 import type { Requester } from '../../replication/coordinator/operation'
 import type { NodeContext } from '../../services/keys/node-context'
@@ -9,13 +8,13 @@ import type { NodeContext } from '../../services/keys/node-context'
  */
 export function chunkRequester(
   session: Requester,
-  node: Pick<NodeContext, 'bucket'>,
+  node: Pick<NodeContext, 'findChunk'>,
   borrowedKey: Buffer,
   deadlineMs: number,
 ): Requester {
   const key = Buffer.from(borrowedKey)
-  const name = readChunkKey(key)
-  if (name === undefined) return session
+  const readChunk = node.findChunk(key)
+  if (readChunk === undefined) return session
   const answer = (id: number, bytes: Buffer | undefined) => {
     if (bytes === undefined) return session.onNotFound(id)
     const cell = Buffer.allocUnsafe(cellBytes(key.length, bytes.length))
@@ -28,7 +27,7 @@ export function chunkRequester(
     onFound: (id, cell, at) => session.onFound(id, cell, at),
     onFailed: (id, error) => session.onFailed(id, error),
     onNotFound: (id) =>
-      void node.bucket.read(name, deadlineMs).then(
+      void readChunk(deadlineMs).then(
         (bytes) => answer(id, bytes),
         (error: Error) => session.onFailed(id, error),
       ),

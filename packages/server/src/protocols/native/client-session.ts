@@ -72,7 +72,7 @@ import type { FoundValue } from '../../services/keys/key-operation'
 import type { NodeContext } from '../../services/keys/node-context'
 import { passesGuards, READ_ONLY_ERROR } from '../../services/keys/request-guards'
 import { answerCall } from './answer-call'
-import { GATED_METHODS, guardCall, isUnrefused } from './call-guards'
+import { guardCall, isUnrefused } from './call-guards'
 import { chunkRequester } from './chunk-requester'
 import { decodedBytes } from './decoded-bytes'
 import { markGiven, putWithStamp } from './given-stamps'
@@ -104,14 +104,6 @@ const KEPT_FRAME_BYTES_MAX = 16 * 1024
  * The level takes this many low bits.
  */
 const LEVEL_BITS = 4
-
-/** The methods, other than scans, whose answer may be as large as a page of a scan. */
-const PAGE_METHODS: ReadonlySet<string> = new Set([
-  'items',
-  'collection-read',
-  'cut-page',
-  'cql-read',
-])
 
 /**
  * A read-only node delays its refusal of writes until the client has been connected for this long.
@@ -593,6 +585,7 @@ export class ClientSession implements LinkOwner, Requester {
         if (link.closed) throw new CassioError('CASSIO_CLOSED', 'the connection has closed')
       }
       const { method, params, epoch } = decodeCall(body)
+      const row = this.node.callTable.rowOf(method)
       isOfWatch = WATCH_METHODS.has(method)
       if (isOfWatch) {
         this.hasWatched = true
@@ -611,7 +604,7 @@ export class ClientSession implements LinkOwner, Requester {
       // A page's size is unknown until it is read, so the maximum is reserved. That happens only
       // after admission, or queued calls would hold the memory that all other answers need.
       const isScan = method === 'scan' || method === 'scan-by-key'
-      const bytes = isScan || PAGE_METHODS.has(method) ? PAGE_BYTES_MAX : 0
+      const bytes = row?.answersPage === true ? PAGE_BYTES_MAX : 0
       if (refusal !== undefined) this.refuseWith(id, refusal)
       else if (bytes > 0 && !link.hasBudgetFor(bytes)) {
         this.account.give(takenBytes)
@@ -625,7 +618,7 @@ export class ClientSession implements LinkOwner, Requester {
         })
         if (isScan && !this.knowsDataTypes) result = result.then(withKnownKinds)
         if (method === 'serial' && !this.knowsOmitted) result = result.then(withWholeValue)
-        await answerCall(link, id, method, result)
+        await answerCall(link, id, method, result, row)
       }
     } catch (error) {
       const isRefused = error instanceof CassioError && error.code === 'CASSIO_OVERLOADED'
@@ -659,8 +652,9 @@ export class ClientSession implements LinkOwner, Requester {
     params: unknown,
     deadlineMs: number,
   ): CassioError | undefined | Promise<CassioError | undefined> {
-    const refusal = this.login.quota?.admitRequest(this.login, !isUnrefused(method, params))
-    if (refusal !== undefined || this.gate.isOpen || !GATED_METHODS.has(method)) return refusal
+    const row = this.node.callTable.rowOf(method)
+    const refusal = this.login.quota?.admitRequest(this.login, !isUnrefused(row, method, params))
+    if (refusal !== undefined || this.gate.isOpen || row?.isGated !== true) return refusal
     const isRepeat = (params as { isRepeat?: unknown } | null | undefined)?.isRepeat === true
     return this.gate.turn(this.waiting.line, deadlineMs, isRepeat).then(
       // After a connection has closed, its login's permissions are no longer updated.

@@ -122,7 +122,7 @@ export function forward(
     ...(channels && { channels }),
     ...(datacenter !== undefined && { datacenter }),
   }
-  const { forwarded } = gateway.node.coordinator.shared.keyspaces
+  const { forwarded } = gateway.node.keyspaceRules
   const withoutLogin: ForwardedCommands = {
     commands,
     watched,
@@ -156,7 +156,7 @@ export function forwardedBytes(parts: readonly Buffer[]): number {
 
 /** Whether the Paxos rounds of this node for these keys would cross datacenters. */
 function isFar({ gateway }: Caller, keys: readonly Buffer[]): boolean {
-  const home = gateway.node.coordinator.shared.serial?.home
+  const { home } = gateway.node.coordinator
   return home !== undefined && (home.leaderFor(keys) !== undefined || home.isAnyAway({ keys }))
 }
 
@@ -249,7 +249,7 @@ export function changeKey<Result = Reply>(
 ): Promise<Result> {
   const forwarded = gateway.keyService.passing(key, forwarder)
   if (forwarded === undefined) return runLocally()
-  const { keyspaces } = gateway.node.coordinator.shared
+  const { keyspaceRules: keyspaces } = gateway.node
   const { epoch } = keyspaces
   return forwarded.catch((error) => {
     if (!(error instanceof NotForwarded)) throw error

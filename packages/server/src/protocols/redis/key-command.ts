@@ -165,8 +165,7 @@ function readKey(
 /** Whether a read at this level may return stale elements. If so, its reply is not cached. */
 function mayMissElements({ node }: RespGateway, level: ConsistencyCode): boolean {
   const { ONE, LOCAL_ONE, QUORUM, EACH_QUORUM, ALL } = ConsistencyLevel
-  if (node.coordinator.shared.view?.hasDatacenters !== true)
-    return level === ONE || level === LOCAL_ONE
+  if (node.formedView?.hasDatacenters !== true) return level === ONE || level === LOCAL_ONE
   return level !== QUORUM && level !== EACH_QUORUM && level !== ALL
 }
 

@@ -54,14 +54,14 @@ export class KeyRequests {
 
   get(level: ConsistencyCode, source: Buffer, from: number, to: number): BeginResult {
     const { gathered, node } = this.gateway
-    const { reads, shared } = node.coordinator
+    const { reads } = node.coordinator
     if (sizeFault(to - from) !== undefined) {
       this.readGathered(level)
       return BeginResult.no
     }
     const hash = keyHash(source, from, to)
     if (!this.order.admits(hash, gathered.count)) return BeginResult.later
-    const partition = partitionOfKeyAt(source, from, to, hash, shared.view!.table.partitionBits)
+    const partition = partitionOfKeyAt(source, from, to, hash, node.formedView!.table.partitionBits)
     if (!reads.isLocalRead(partition, level)) {
       // `get` gathers local reads into a batch. Those came first, so they must be numbered first.
       this.readGathered(level)
@@ -136,7 +136,7 @@ export class KeyRequests {
    */
   readPostponed(level: ConsistencyCode, answers: AnswerBudget, keyspace: ClientKeyspace): void {
     const { node, deadlineMs } = this.gateway
-    const { reads, shared } = node.coordinator
+    const { reads } = node.coordinator
     for (;;) {
       const { head } = this.order
       const key = answers.takePostponed()
@@ -148,7 +148,13 @@ export class KeyRequests {
         continue
       }
       const hash = keyHash(key, 0, key.length)
-      const partition = partitionOfKeyAt(key, 0, key.length, hash, shared.view!.table.partitionBits)
+      const partition = partitionOfKeyAt(
+        key,
+        0,
+        key.length,
+        hash,
+        node.formedView!.table.partitionBits,
+      )
       reads.get(this.requester, head, level, deadlineMs, key, 0, key.length, partition, hash)
     }
   }
@@ -204,15 +210,15 @@ export class KeyRequests {
     ttlMs: number,
   ): void {
     const { node, deadlineMs } = this.gateway
-    const { writes, shared } = node.coordinator
+    const { writes } = node.coordinator
     const from = starts[keyIndex]!
     const to = ends[keyIndex]!
     const valueFrom = starts[valueIndex]!
-    const partition = partitionOfKeyAt(source, from, to, hash, shared.view!.table.partitionBits)
+    const partition = partitionOfKeyAt(source, from, to, hash, node.formedView!.table.partitionBits)
     const at = writes.reserve(size)
     const cell = writes.reservedBuffer
     writeCellParts(cell, at, source, from, to, valueFrom, ends[valueIndex]!, ValueKind.untyped)
-    const lifeMs = ttlMs > 0 ? ttlMs : shared.keyspaces.ttlOf(source, from, to)
+    const lifeMs = ttlMs > 0 ? ttlMs : node.keyspaceRules.ttlOf(source, from, to)
     if (lifeMs > 0) expireCell(cell, at, Math.floor(node.wallMs()) + lifeMs)
     writes.put(requester, number, level, deadlineMs, cell, at, partition, hash)
   }

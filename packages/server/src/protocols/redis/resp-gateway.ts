@@ -241,7 +241,7 @@ export class RespGateway {
   }
 
   get store(): CellStore {
-    return this.node.coordinator.shared.store
+    return this.node.store
   }
 
   /** Whether pipelined changes of one key are batched in chains. That needs atomic operations. */

@@ -1,3 +1,4 @@
+import type { CassioError } from '@cassiopeia/protocol'
 import { ReplicaAnswer, ReplicaOutcome, readUint32 } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
 import type { Stamper } from '../../base/clock/stamper'
@@ -34,6 +35,7 @@ import { WriteCoordinator } from './write-coordinator'
  * - `RequestGate` makes new requests wait while the node is overloaded.
  */
 export class Coordinator {
+  /** Only for the core. Layers use the members of this class and of `NodeContext`. */
   readonly shared: Coordination
   readonly writes: WriteCoordinator
   readonly reads: ReadCoordinator
@@ -107,6 +109,31 @@ export class Coordinator {
   /** Requests in flight that have not been answered. */
   get unanswered(): number {
     return this.size - this.writes.lingering - this.mutations.lingering
+  }
+
+  /** How many slices and mutations are in flight. */
+  get partitionOperations(): number {
+    return this.shared.operations.partitionOperations
+  }
+
+  /** Decides where atomic operations run. Undefined unless the cluster has datacenters. */
+  get home(): NonNullable<Coordination['serial']>['home'] | undefined {
+    return this.shared.serial?.home
+  }
+
+  /** The error for a write, if this node cannot give out a stamp now. */
+  stampRefusal(): CassioError | undefined {
+    return this.shared.stampRefusal()
+  }
+
+  /** The error for an operation that has too few live replicas. */
+  unavailable(operation: Parameters<Coordination['unavailable']>[0]): CassioError {
+    return this.shared.unavailable(operation)
+  }
+
+  /** Whether this node's replica knows that a CQL table was dropped or replaced. */
+  isTableRetired(tableNumber: number): boolean {
+    return this.shared.local.retiredTables.isRetired?.(tableNumber) === true
   }
 
   /** Switches to a new cluster map. Requests whose replicas have changed start again. */

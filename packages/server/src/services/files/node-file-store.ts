@@ -1,11 +1,5 @@
 import { sleep } from '@cassiopeia/env'
-import {
-  type Decide,
-  type FileStore,
-  type FoundRecord,
-  type ReadScope,
-  readChunkKey,
-} from '@cassiopeia/files'
+import type { Decide, FileStore, FoundRecord, ReadScope } from '@cassiopeia/files'
 import {
   type ConsistencyCode,
   ConsistencyLevel,
@@ -99,9 +93,8 @@ export class ReplicaFileStore implements FileStore {
 export class NodeFileStore extends ReplicaFileStore {
   override async read(key: Buffer, scope: ReadScope): Promise<Buffer | undefined> {
     const found = await super.read(key, scope)
-    const name = found === undefined ? readChunkKey(key) : undefined
-    if (name === undefined) return found
-    const { bucket, transport, settings } = this.node
-    return bucket.read(name, transport.time.refresh() + settings.respTimeoutMs)
+    if (found !== undefined) return found
+    const { findChunk, transport, settings } = this.node
+    return findChunk(key)?.(transport.time.refresh() + settings.respTimeoutMs)
   }
 }

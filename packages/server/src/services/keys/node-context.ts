@@ -1,8 +1,12 @@
 import type { Clock, Usage } from '@cassiopeia/env'
-import type { ChunkName } from '@cassiopeia/files'
 import { CassioError, type PackedScanPage, type ScanParams } from '@cassiopeia/protocol'
+import type { CellStore } from '@cassiopeia/storage'
+import type { Stamper } from '../../base/clock/stamper'
 import type { Counters } from '../../base/common/counters'
 import type { NodeSettings } from '../../base/common/options'
+import type { HotKeys } from '../../base/telemetry/hot-keys'
+import type { RequestTimes } from '../../base/telemetry/request-times'
+import type { SlowRequests } from '../../base/telemetry/slow-requests'
 import type { TransportPorts } from '../../base/transport/transport-ports'
 import type { AccessControl } from '../../cluster/access/access-control'
 import type { Login } from '../../cluster/access/login'
@@ -11,9 +15,11 @@ import type { ClusterView } from '../../cluster/topology/cluster-view'
 import type { FeatureGate } from '../../cluster/topology/feature-gate'
 import type { Membership } from '../../cluster/topology/membership'
 import type { Coordinator } from '../../replication/coordinator/coordinator'
+import type { KeyspaceRules } from '../../replication/coordinator/keyspace-rules'
 import type { Watches } from '../../replication/watch/watches'
 import type { Machine } from '../reports/machine'
 import type { NodeReports } from '../reports/node-reports'
+import type { CallTable } from './call-table'
 import type { ClientBudgets } from './client-budgets'
 import { ClientKeyspace } from './client-keyspace'
 import type { CollectionReader } from './collection-reader'
@@ -25,13 +31,17 @@ export const MAP_WAIT_MS = 100
 /** With less time left, another attempt would only time out. */
 const RETRY_MS_MIN = 20
 
-/** Reads the chunks of files that have moved from the replicas to a bucket. */
-export interface BucketChunks {
-  read(name: ChunkName, deadlineMs: number): Promise<Buffer | undefined>
-}
+/**
+ * If an internal key names a chunk of a file, returns a function that reads the chunk from a bucket.
+ * Call that when the replicas lack the chunk.
+ */
+export type ChunkFinder = (
+  key: Buffer,
+) => ((deadlineMs: number) => Promise<Buffer | undefined>) | undefined
 
 export interface NodeContextParts {
-  readonly bucket: BucketChunks
+  readonly findChunk: ChunkFinder
+  readonly callTable: CallTable
   readonly settings: NodeSettings
   readonly counters: Counters
   readonly coordinator: Coordinator
@@ -78,12 +88,20 @@ export class NodeContext {
   readonly budgets: ClientBudgets
   readonly usage: Usage | undefined
   readonly access: AccessControl
-  readonly bucket: BucketChunks
+  readonly findChunk: ChunkFinder
+  readonly callTable: CallTable
   readonly ttlConfirmation: TtlConfirmation
   readonly namedNode: NamedNode
   readonly call: NodeContextParts['call']
   /** Keyspace 0, in which clients begin. Its methods look up the other keyspaces. */
   readonly keyspace: ClientKeyspace
+  /** Says which keyspaces are served, with which quotas and default TTLs. */
+  readonly keyspaceRules: KeyspaceRules
+  readonly stamper: Stamper
+  readonly store: CellStore
+  readonly requestTimes: RequestTimes
+  readonly slowRequests: SlowRequests
+  readonly hotKeys: HotKeys
 
   constructor(private readonly parts: NodeContextParts) {
     this.settings = parts.settings
@@ -98,12 +116,20 @@ export class NodeContext {
     this.budgets = parts.budgets
     this.usage = parts.usage
     this.access = parts.access
-    this.bucket = parts.bucket
+    this.findChunk = parts.findChunk
+    this.callTable = parts.callTable
     this.ttlConfirmation = parts.ttlConfirmation
     this.namedNode = parts.namedNode
     this.call = parts.call
+    const { shared } = parts.coordinator
+    this.keyspaceRules = shared.keyspaces
+    this.stamper = shared.stamper
+    this.store = shared.store
+    this.requestTimes = shared.times
+    this.slowRequests = shared.slow
+    this.hotKeys = shared.hotKeys
     this.keyspace = new ClientKeyspace({
-      map: () => this.coordinator.shared.view?.map,
+      map: () => this.formedView?.map,
       defaultLevel: parts.settings.defaultLevel,
     })
   }
@@ -116,6 +142,11 @@ export class NodeContext {
     const { view } = this.coordinator.shared
     if (view === undefined) throw this.notFormed()
     return view
+  }
+
+  /** Like `view`, but undefined before the cluster has formed. */
+  get formedView(): ClusterView | undefined {
+    return this.coordinator.shared.view
   }
 
   /** The epoch of the cluster map; 0 until the cluster has formed. */
@@ -146,7 +177,7 @@ export class NodeContext {
   ): Promise<PackedScanPage> {
     const { time } = this.transport
     // A later attempt must refuse a keyspace that has been renamed since the caller chose it.
-    const chosenEpoch = this.coordinator.shared.keyspaces.epoch
+    const chosenEpoch = this.keyspaceRules.epoch
     for (;;) {
       const { epoch } = this
       try {

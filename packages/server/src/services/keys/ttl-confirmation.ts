@@ -46,7 +46,7 @@ const ANSWER_MS = 2_000
 const NEVER = Number.NEGATIVE_INFINITY
 const { QUORUM } = ConsistencyLevel
 
-interface TtlConfirmationParts extends MapParts {
+export interface TtlConfirmationParts extends MapParts {
   isStopping(): boolean
   /** The CQL tables in this node's map. It loads the code for tables. */
   tables(): readonly { readonly number: number; readonly defaultTtlSeconds: number }[]

@@ -230,7 +230,7 @@ export class LeaseCalls {
       const next = value && expiringWithoutDefault(value, node.wallMs())
       const withinQuota = (keyState: KeyState, stored: StoredValue | null) => {
         const effect = FenceRules.write(keyState, fence, stored, { hasOwners, isRewrite })
-        node.coordinator.shared.keyspaces.checkGrowth(key, effect.next, keyState.value)
+        node.keyspaceRules.checkGrowth(key, effect.next, keyState.value)
         return effect
       }
       const operation = (keyState: KeyState, stamp: StampText) => {

@@ -71,7 +71,7 @@ export class LeaseLoader implements ReadSink {
   /** Starts keepers for the marks found, and closes obsolete keepers. Call it once a second. */
   tick(): void {
     const { node, store } = this.parts
-    const { view } = node.coordinator.shared
+    const { formedView: view } = node
     if (view === undefined || node.settings.readOnly || node.isStopping) return
     if (view !== this.view) this.follow(view)
     if (this.reads > 0) return

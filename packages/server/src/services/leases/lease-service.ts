@@ -130,7 +130,7 @@ export class LeaseService {
   /** @throws CassioError CASSIO_NO_KEYSPACE, and the errors of `work`. */
   private async withCalls(params: unknown, work: (calls: LeaseCalls) => Promise<unknown>) {
     const id = parseKeyspaceId(params)
-    const refusal = this.node.coordinator.shared.keyspaces.refusalById(id)
+    const refusal = this.node.keyspaceRules.refusalById(id)
     if (refusal !== undefined) throw refusal
     const { calls } = this.leasesOf(id)
     try {
@@ -152,7 +152,7 @@ export class LeaseService {
   }
 
   private isServed(id: number): boolean {
-    return this.node.coordinator.shared.keyspaces.refusalById(id) === undefined
+    return this.node.keyspaceRules.refusalById(id) === undefined
   }
 
   /** Whether this node is in the keyspace's home. While the home moves, `IN_USE_KEY` decides. */

@@ -241,7 +241,7 @@ export class SqlService implements SqlServer {
     const level = given ?? this.readLevel
     this.checkTimer ??= node.transport.timers.after(CHECK_EVERY_MS, () => this.onCheckTimer())
     // Refuse if the clock is in doubt, because the view drops expired rows by this node's clock.
-    const { servingRefusal } = node.coordinator.shared.stamper
+    const { servingRefusal } = node.stamper
     if (servingRefusal !== undefined) throw servingRefusal
     let view = views.get(level)
     if (view === undefined || view.error !== undefined) {

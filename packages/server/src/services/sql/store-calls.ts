@@ -10,7 +10,7 @@ import {
 import type { FoundKey } from '@cassiopeia/sql'
 import type { WatchLevel } from '../../replication/watch/watched-replicas'
 import type { NodeContext } from '../keys/node-context'
-import { nodeSource, PAGE_MS } from '../keys/node-source'
+import { nodeSource, PAGE_MS } from '../mirrors/node-source'
 import type { StoreCall } from './thread/messages'
 
 /** Reads and writes the cluster's keys for the thread of a SQL view. It checks no login. */

@@ -1,5 +1,6 @@
 import {
   Call,
+  CONTROL_METHODS,
   consistencyName,
   decodeTrace,
   FRAME_HEADER_BYTES,
@@ -13,7 +14,6 @@ import {
 } from '@cassiopeia/protocol'
 import type { LinkTraces } from '../../base/telemetry/tracing'
 import type { LinkOwner } from '../../base/transport/link'
-import { CALL_NEEDS } from '../../cluster/access/needs/calls'
 import { type OpenRequests, replicaId } from './open-requests'
 import type { NodeSpan, SpanSource } from './span'
 
@@ -29,6 +29,7 @@ interface RequestLayout {
   readonly isToReplica?: boolean
 }
 
+const METHODS: ReadonlySet<string> = new Set(CONTROL_METHODS)
 const TO_REPLICA = { ...ReplicaRequest, id: ReplicaRequest.sequence, isToReplica: true }
 
 /** The request types that can be traced. A TRACE message before one carries its trace context. */
@@ -91,7 +92,7 @@ export class TracedLink implements LinkOwner, LinkTraces {
     const spans = this.open.get(this, id)
     if (spans === undefined) return
     // An unknown method's name is arbitrary text from the caller, so it must not name a span.
-    if (Object.hasOwn(CALL_NEEDS, method)) for (const span of spans) span.name = method
+    if (METHODS.has(method)) for (const span of spans) span.name = method
     for (const key of keysIn(params)) spans[0]!.carry(key)
   }
 

@@ -1,4 +1,5 @@
 import {
+  CONTROL_METHODS,
   cellKey,
   type HotKeysReport,
   type KeyspaceList,
@@ -7,7 +8,6 @@ import {
   unpackCells,
   type WatchAnswer,
 } from '@cassiopeia/protocol'
-import { CALL_NEEDS } from '../../../src/cluster/access/needs/calls'
 import { connectClient, failure } from '../../node/support'
 import { grant, SECRET, withAccess } from './support'
 
@@ -37,7 +37,7 @@ describe('permissions of calls', () => {
       // 'pass-time' names a time, and the calls of CQL name tables or nothing.
       const others =
         /^(map$|whoami$|watch-|pass-time$|cql-|lease|sql-(changes|subscribe|unsubscribe))/
-      const methods = Object.keys(CALL_NEEDS).filter((each) => !others.test(each))
+      const methods = ['get', 'put', ...CONTROL_METHODS].filter((each) => !others.test(each))
       const answers = async () => {
         const all: string[] = []
         for (const method of [...methods, 'constructor']) {

@@ -1,4 +1,4 @@
-import { NodeMirrors } from '../../../src/services/keys/node-mirrors'
+import { NodeMirrors } from '../../../src/services/mirrors/node-mirrors'
 import { grant, passwordOf, SECRET, withAccess } from '../../cluster/access/support'
 import { connectClient, withCluster } from '../../node/support'
 import { ask, linesOf } from './http-client'

@@ -47,7 +47,7 @@ export function sessionToken(node: NodeContext, login: Login, given: string): st
     const id = idFor(method === 'secret' ? ROOT_USER : HTTP_TOKENS, nowMs + LOGIN_MS)
     return secret === undefined ? token : withHttpSession(secret, token, id)
   }
-  const endMs = node.coordinator.shared.stamper.hybridMsAfter(LOGIN_MS)
+  const endMs = node.stamper.hybridMsAfter(LOGIN_MS)
   const longer = withSession(token, idFor(login.user, endMs))
   return longer.length > TOKEN_LENGTH_MAX ? token : longer
 }

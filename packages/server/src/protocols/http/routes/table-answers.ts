@@ -46,7 +46,7 @@ export class TableAnswers {
     private readonly tables: TableService,
   ) {
     const { time, random } = services.node.transport
-    this.clock = new StatementClock(time, random, services.node.coordinator.shared.stamper)
+    this.clock = new StatementClock(time, random, services.node.stamper)
   }
 
   async list(exchange: Exchange, withSizes: boolean): Promise<void> {
@@ -115,7 +115,7 @@ export class TableAnswers {
 
   private async execute(plan: Plan, execution: Execution): Promise<RowsResult> {
     const { node } = this.services
-    const { servingRefusal } = node.coordinator.shared.stamper
+    const { servingRefusal } = node.stamper
     if (servingRefusal !== undefined) throw servingRefusal
     const startedMs = countStart(node, plan, execution)
     let outcome: Outcome = Outcome.ok

@@ -75,8 +75,8 @@ export function trafficRoutes(services: HttpServices): readonly Route[] {
         200: { doc: 'The latest request first.', content: { 'application/json': SLOW_REQUESTS } },
       },
       async run(exchange) {
-        const { coordinator, keyspace, reports } = services.node
-        const { limitMs } = coordinator.shared.slow
+        const { slowRequests, keyspace, reports } = services.node
+        const { limitMs } = slowRequests
         const { requests, missing } = await reports.slowRequestsOfAll()
         const names = new Map(keyspace.all().map(({ id, name }) => [id, name]))
         const keyFields = (key: Buffer | undefined) => {

@@ -255,7 +255,7 @@ export class ConditionService implements ConditionStore {
     const members = row.targets
     if (quorum.joint.isMet(view.liveAmong(members))) return
     const { required } = quorum.present
-    throw coordinator.shared.unavailable({ view, row, members, quorum, required })
+    throw coordinator.unavailable({ view, row, members, quorum, required })
   }
 }
 

@@ -181,9 +181,9 @@ export class BatchLog {
   }
 
   private searchIfDue(nowMs: number): AsyncGenerator<void, void> | undefined {
-    const { coordinator, counters } = this.parts.node
+    const { formedView, counters } = this.parts.node
     // A node has no schema before its cluster has formed.
-    if (nowMs < this.nextSearchMs || coordinator.shared.view === undefined) return undefined
+    if (nowMs < this.nextSearchMs || formedView === undefined) return undefined
     const { cellsTaken } = counters
     const schema = this.parts.schema()
     const { wholeSearch } = this

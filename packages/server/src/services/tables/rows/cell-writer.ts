@@ -225,13 +225,13 @@ export class CellWriter {
       const quorum = quorumOf(row, level)
       const members = row.targets
       const { required } = quorum.present
-      throw coordinator.shared.unavailable({ view, row, members, quorum, required })
+      throw coordinator.unavailable({ view, row, members, quorum, required })
     }
   }
 
   /** While other nodes would refuse this node's stamps, it cannot tell what is recent either. */
   private checkClock(): void {
-    const refusal = this.node.coordinator.shared.stampRefusal()
+    const refusal = this.node.coordinator.stampRefusal()
     if (refusal !== undefined) throw refusal
   }
 }

@@ -88,7 +88,7 @@ export class SourceContext {
   ) {}
 
   isRetired(tableNumber: number): boolean {
-    return this.node.coordinator.shared.local.retiredTables.isRetired?.(tableNumber) === true
+    return this.node.coordinator.isTableRetired(tableNumber)
   }
 
   /**
@@ -217,8 +217,8 @@ export class ReplicaSource implements TableSource {
 
   /** Returns how many slices to send at a time. It rounds down, so that few are sent in vain. */
   private slicesFor(partitions: number): number {
-    const { operations } = this.context.node.coordinator.shared
-    if (operations.partitionOperations > BUSY_OPERATIONS) return 1
+    const { coordinator } = this.context.node
+    if (coordinator.partitionOperations > BUSY_OPERATIONS) return 1
     return Math.max(1, Math.min(SLICES_MAX, Math.floor(partitions)))
   }
 

@@ -106,7 +106,7 @@ export class SchemaService {
     login?: Login,
   ): Promise<SchemaChange | undefined> {
     const { wallMs } = execution
-    const { stampTimeMs } = this.parts.node.coordinator.shared.stamper.reading
+    const { stampTimeMs } = this.parts.node.stamper.reading
     const edit = { statement, keyspace, wallMs, stampTimeMs, tableId: this.newTableId() }
     const what = describeStatement(statement, keyspace)
     try {

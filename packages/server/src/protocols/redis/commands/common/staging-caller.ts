@@ -7,13 +7,12 @@ const ID_BYTES = 16
 /** Returns what a command needs to stage (build in pages) its result. Call it at the start. */
 export function stagingCallerOf(session: RespSession, keys: readonly Buffer[]): StagingCaller {
   const { node } = session.gateway
-  const { shared } = node.coordinator
-  const { epoch } = shared.keyspaces
+  const { epoch } = node.keyspaceRules
   return {
     newId: () => node.transport.random.bytes(ID_BYTES),
     check: () => {
       if (session.closed) throw new CassioError('CASSIO_CLOSED', 'the client has disconnected')
-      for (const key of keys) shared.keyspaces.check(key, epoch)
+      for (const key of keys) node.keyspaceRules.check(key, epoch)
     },
   }
 }

@@ -77,7 +77,7 @@ function isNumber(word: Buffer): boolean {
 export function findKeyspace({ node }: RespGateway, word: Buffer): ClientKeyspace {
   const { keyspace } = node
   if (node.epoch === 0 && shown(word) !== '0') throw node.notFormed()
-  const hasKeyspaces = (node.coordinator.shared.view?.map.keyspacesCreated ?? 0) > 0
+  const hasKeyspaces = (node.formedView?.map.keyspacesCreated ?? 0) > 0
   if (hasKeyspaces && !isNumber(word)) return keyspace.named(shown(word))
   const number = parseInteger(word)
   if (number < -INT_MAX - 1n || number > INT_MAX) {

@@ -37,7 +37,7 @@ export const INFO_COMMANDS: readonly CommandSpec[] = [
       if (!session.login.permissions.has('metrics')) {
         return new Verbatim(infoText(withoutMetrics(all), names))
       }
-      if (!node.coordinator.shared.view?.map.keyspaces?.length) {
+      if (!node.formedView?.map.keyspaces?.length) {
         return new Verbatim(infoText(all, names))
       }
       // Nodes report only the number of keys in all keyspaces together. Counting the keys of each

@@ -44,7 +44,7 @@ export const SLOW_LOG_COMMANDS: readonly CommandSpec[] = [
 ]
 
 function slowOf({ gateway }: RespSession) {
-  return gateway.node.coordinator.shared.slow
+  return gateway.node.slowRequests
 }
 
 function get(session: RespSession, [count]: Buffer[]): Reply {

@@ -10,8 +10,8 @@ import {
 import { prefixesOf } from '../../replication/watch/filter'
 import type { WatchLevel } from '../../replication/watch/watched-replicas'
 import type { Watcher } from '../../replication/watch/watcher'
-import { cellOf } from './collection-reader'
-import type { NodeContext } from './node-context'
+import { cellOf } from '../keys/collection-reader'
+import type { NodeContext } from '../keys/node-context'
 
 /** The keys with one prefix, or with one of several. */
 export type PrefixFilter = { readonly prefix: Buffer } | PrefixesFilter

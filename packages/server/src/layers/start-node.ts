@@ -1,6 +1,7 @@
 import { asDiskFailure } from '../base/common/disk-failure'
 import { type NodeOptions, parseNodeOptions } from '../base/common/options'
-import { Node } from './node'
+import { Node } from '../node/node'
+import { allLayers } from './all-layers'
 
 /**
  * Starts one node in this process, on real ports unless `options.ports` names others. Resolves when
@@ -21,20 +22,20 @@ import { Node } from './node'
 export async function startNode(options: NodeOptions): Promise<Node> {
   const settings = parseNodeOptions(options)
   try {
-    return await Node.start(settings)
+    return await Node.start(settings, allLayers())
   } catch (error) {
     throw asDiskFailure(error, 'the node cannot start')
   }
 }
 
 /** Loads the code that the supervisor of `cassio node --cores` needs. */
-export function loadLanes(): typeof import('./lane-directories') {
-  return require('./lane-directories')
+export function loadLanes(): typeof import('../node/lane-directories') {
+  return require('../node/lane-directories')
 }
 
 /** Loads the code of `cassio salvage`. */
-export function loadSalvage(): typeof import('./salvage') {
-  return require('./salvage')
+export function loadSalvage(): typeof import('../node/salvage') {
+  return require('../node/salvage')
 }
 
 /** Loads the rules that `cassio scaler` shares with the nodes. */

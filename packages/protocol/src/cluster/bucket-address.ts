@@ -1,4 +1,4 @@
-import { CassioError } from '@cassiopeia/protocol'
+import { CassioError } from '../common/errors'
 
 /** Where a bucket's objects are stored. `prefix` is empty, or ends with '/'. */
 export type BucketAddress =

@@ -1,0 +1,46 @@
+import type { LayerHost, Layers } from '../node/layer'
+import { bucketLayer } from './bucket-layer'
+import { CatalogueLoader } from './catalogue-loader'
+import { collectionsLayer } from './collections-layer'
+import { cqlLayer } from './cql-layer'
+import { cutsLayer } from './cuts-layer'
+import { filesLayer } from './files-layer'
+import { httpLayer } from './http-layer'
+import { leasesLayer } from './leases-layer'
+import { leftoversLayer } from './leftovers-layer'
+import { redisLayer } from './redis-layer'
+import { sqlLayer } from './sql-layer'
+import { tablesLayer } from './tables-layer'
+
+/** Returns the layers for one node. */
+export function allLayers(): Layers {
+  let catalogue: CatalogueLoader
+  return {
+    open({ store, local, ports }) {
+      catalogue = new CatalogueLoader(store, local, ports)
+      return catalogue.open()
+    },
+    connect: (host) => connectLayers(host, catalogue),
+  }
+}
+
+export function connectLayers(host: LayerHost, catalogue: CatalogueLoader) {
+  const tables = tablesLayer(host, catalogue)
+  const redis = redisLayer(host)
+  const cql = cqlLayer(host, tables.service)
+  const sql = sqlLayer(host)
+  // The order matters: see `Layers.connect`.
+  return {
+    tables,
+    redis,
+    cql,
+    leases: leasesLayer(host),
+    generations: collectionsLayer(host),
+    sql,
+    bucket: bucketLayer(host),
+    leftovers: leftoversLayer(host),
+    files: filesLayer(host),
+    cuts: cutsLayer(host),
+    http: httpLayer(host, { redis: redis.service, cql: cql.service, sql: sql.service }),
+  }
+}

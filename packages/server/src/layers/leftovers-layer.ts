@@ -1,0 +1,28 @@
+import { everySecond, type Layer, type LayerHost } from '../node/layer'
+import { LeftoverWatch } from '../services/compat/leftover-watch'
+
+/** Finds keys that an earlier release has written under prefixes that are now reserved. */
+export function leftoversLayer(host: LayerHost): Layer<LeftoverWatch> {
+  const { node, store, local, calls, repair, membership, time } = host
+  const leftovers = new LeftoverWatch(
+    {
+      settings: node.settings,
+      store,
+      calls,
+      repair,
+      keyService: node.keyService,
+      view: () => membership.view,
+      reserved: local.reserved!,
+      wallMs: () => node.wallMs(),
+    },
+    time.nowMs,
+  )
+  return {
+    service: leftovers,
+    provides: {
+      requireNoLeftovers: () => leftovers.requireNone(),
+      leftoverFindings: () => leftovers.findings(),
+    },
+    jobs: [everySecond((nowMs) => leftovers.tick(nowMs))],
+  }
+}
