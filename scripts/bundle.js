@@ -23,9 +23,9 @@ const { licensesOf } = require('./licenses')
 const { copyLua, define, external, luaInputs } = require('./lua-binary')
 const { SQLITE_BINARY, SQLITE_FILE, sqliteDefine, sqliteInputs } = require('./sqlite-binary')
 const { SOURCES, Stamp } = require('./stamp')
+const { source, sourceAliases } = require('./workspaces')
 
 const packages = join(__dirname, '..', 'packages')
-const source = (name, file = 'index') => join(packages, name, 'src', `${file}.ts`)
 
 /** The modules that `packages/cli/bin` begins with. */
 const COMMANDS = ['cassio.js', 'node.js', 'agent.js']
@@ -63,29 +63,12 @@ function bundle(outdir, { sourcemap = 'linked', sharesServer = true } = {}) {
     minifySyntax: true,
     lineLimit: 120,
     legalComments: 'none',
-    alias: Object.fromEntries(
-      [
-        'backup',
-        'bucket',
-        'client',
-        'collections',
-        'cql',
-        'env',
-        'files',
-        'lua',
-        'mirror',
-        'placement',
-        'protocol',
-        'raft',
-        'server',
-        'sql',
-        'storage',
-        'transfer',
-      ].map((name) => [`@cassiopeia/${name}`, source(name)]),
-    ),
+    alias: sourceAliases(),
     metafile: true,
     logLevel: 'warning',
   }
+  // See `bundleFor`: the commands that need this package run from agent.js.
+  delete options.alias['@cassiopeia/agent']
   // Only the view's thread has the engine of SQL, so that nothing else is slower to start.
   const withSql = buildSync({
     ...options,
@@ -112,7 +95,6 @@ function bundle(outdir, { sourcemap = 'linked', sharesServer = true } = {}) {
   buildSync({
     ...options,
     entryPoints: { cassio: source('cli') },
-    // See `bundleFor`: the commands that need this package run from agent.js.
     external: [...options.external, '@cassiopeia/agent'],
   })
   const withAgent = buildSync({

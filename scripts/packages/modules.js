@@ -10,9 +10,9 @@ const { buildConsole, CONSOLE } = require('../console')
 const { inlineConstants } = require('../inline-constants')
 const { BINARY, define, external, luaInputs } = require('../lua-binary')
 const { SQLITE_BINARY, sqliteDefine, sqliteInputs } = require('../sqlite-binary')
+const { source, sourceAliases } = require('../workspaces')
 
 const packages = join(__dirname, '..', '..', 'packages')
-const source = (name, file = 'index') => join(packages, name, 'src', `${file}.ts`)
 
 const SETTINGS = {
   bundle: true,
@@ -29,21 +29,7 @@ const SETTINGS = {
     ...sqliteDefine,
     ...commitDefine(),
   },
-  alias: Object.fromEntries(
-    [
-      'bucket',
-      'collections',
-      'cql',
-      'env',
-      'files',
-      'lua',
-      'mirror',
-      'placement',
-      'protocol',
-      'sql',
-      'storage',
-    ].map((name) => [`@cassiopeia/${name}`, source(name)]),
-  ),
+  alias: sourceAliases(),
 }
 
 /**
