@@ -1,5 +1,5 @@
 /** The advice for a cluster that has lost most voters, or has no leader. */
-import type { NodeServices } from '../../packages/server/src/node/node-services'
+import { insideOf } from '../inside'
 import { heedSection } from './heed'
 import { Operator } from './operator'
 
@@ -48,7 +48,7 @@ Operator.test('no leader: the voters are lost', {}, async (operator) => {
 
 Operator.test('no leader, though all voters answer: one recovers', {}, async (operator) => {
   const { node } = operator.machines.find((each) => each.node!.leadsVoters)!
-  const { authority } = (node as unknown as NodeServices).membership.changes
+  const { authority } = insideOf(node!).membership.changes
   Object.defineProperty(authority, 'map', { value: { ...authority.map, epoch: 0 } })
   await operator.status('no-leader')
   operator.heed("If a voter's disk is full, free space.")

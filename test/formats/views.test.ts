@@ -2,10 +2,12 @@
  * The schema and the postings of materialized views, as feature level 8 writes them. `views-1` is
  * of 0.6.0, which also kept postings for the rows that a view's `WHERE` excludes.
  */
+
 import { decodeSchema, encodeSchema } from '@cassiopeia/cql'
 import { unpack } from '@cassiopeia/protocol'
 import { Catalogue } from '../../packages/server/src/services/tables/indexes/catalogue'
 import { withTables } from '../../packages/server/test/tables/cluster'
+import { insideOf } from '../inside'
 import { type FrozenFiles, filesOf, frozen, putFiles } from './frozen'
 
 const OPTIONS = { nodes: 1, seed: 'formats', node: { segmentBytes: 4_096 } }
@@ -60,8 +62,7 @@ test.each([
       }
       expect(added).toHaveBeenCalledTimes(builds)
 
-      // biome-ignore lint/complexity/useLiteralKeys: the field is private
-      const content = () => cluster.node(0)['services'].membership.view!.map.cqlSchema!.content
+      const content = () => insideOf(cluster.node(0)).membership.view!.map.cqlSchema!.content
       expect(encodeSchema(decodeSchema(content()))).toEqual(content())
       expect(unpack(content())).toEqual([2, expect.anything()])
       await world.run('DROP MATERIALIZED VIEW m')

@@ -1,6 +1,7 @@
 import type { Node } from '@cassiopeia/server'
 import type { CellStore } from '@cassiopeia/storage'
 import type { RepairState } from '../../packages/server/src/replication/repair/repair-state'
+import { insideOf } from '../inside'
 import type { Peak } from './history'
 
 /** The parts of a node that the rig looks into. */
@@ -18,7 +19,7 @@ interface NodeInside {
 }
 
 function partsOf(node: Node): NodeInside['parts'] {
-  return (node as unknown as NodeInside).parts
+  return insideOf(node) as unknown as NodeInside['parts']
 }
 
 export function storeOf(node: Node): CellStore {

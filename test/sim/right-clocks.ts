@@ -1,5 +1,6 @@
 import type { Node } from '@cassiopeia/server'
 import type { Stamper } from '../../packages/server/src/base/clock/stamper'
+import { insideOf } from '../inside'
 import { hasUncountedSleep } from './checkers/slept'
 import { type FaultKind, nodeName } from './faults'
 import type { History } from './history'
@@ -28,7 +29,7 @@ interface StamperInside {
 export function watchClock(index: number, node: Node, history: History): void {
   if (CLOCK_KINDS.some((kind) => history.plan.kinds.includes(kind))) return
   if (hasUncountedSleep(history)) return
-  const { stamper } = (node as unknown as { parts: { stamper: StamperInside } }).parts
+  const { stamper } = insideOf(node) as unknown as { stamper: StamperInside }
   const { onPeerClocks } = stamper
   stamper.onPeerClocks = (...report) => {
     onPeerClocks.apply(stamper, report)

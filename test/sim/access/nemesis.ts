@@ -1,5 +1,6 @@
 import type { KeyedRandom } from '@cassiopeia/env'
 import { parseAddress } from '@cassiopeia/protocol'
+import { insideOf } from '../../inside'
 import { TLS_FAULTS } from './caller'
 import { type Credential, count, DAY_MS } from './history'
 import { type AccessWorld, pick } from './world'
@@ -77,8 +78,7 @@ export class Nemesis {
   private leader(fallback: number): Promise<void> {
     const { cluster, running } = this.world
     const leads = (index: number) =>
-      // biome-ignore lint/complexity/useLiteralKeys: the field is private
-      cluster.node(index)['services'].membership.changes.authority.isLeader
+      insideOf(cluster.node(index)).membership.changes.authority.isLeader
     return this[pick(this.random, ['kill', 'isolate'] as const)](running.find(leads) ?? fallback)
   }
 

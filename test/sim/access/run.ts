@@ -6,6 +6,7 @@ import { startCluster } from '@cassiopeia/server'
 import { SimProcess } from '../../../packages/env/src/sim/sim-process'
 import { SimTlsConnection } from '../../../packages/env/src/sim/sim-tls-connection'
 import { Node } from '../../../packages/server/src/node/node'
+import { insideOf } from '../../inside'
 import { byTier } from '../../tiers'
 import { replace } from '../planted/planted-bug'
 import { Administrator } from './administrator'
@@ -192,8 +193,7 @@ interface ServicesInside {
 function checkConnections({ cluster, running, history, open }: AccessWorld): void {
   for (const { local } of open) history.violations.push(`left-open: the client at ${local}`)
   for (const index of running) {
-    const { acceptor, access } = (cluster.node(index) as unknown as { services: ServicesInside })
-      .services
+    const { acceptor, access } = insideOf(cluster.node(index)) as unknown as ServicesInside
     const left = [...acceptor.visitors]
       .filter(({ connection, inbound }) => inbound || connection instanceof SimTlsConnection)
       .filter(({ connection }) => !connection.channel || !connection.remote.startsWith('node-'))

@@ -1,5 +1,6 @@
 import { FeatureLevel, type NodeStatus } from '@cassiopeia/protocol'
 import type { SeatCounters } from '../../../packages/server/src/cluster/gossip/seat-counters'
+import { insideOf } from '../../inside'
 import { RedisClient } from '../protocols/redis-client'
 import { type GossipWorld, IDLE_MS, SECRET } from './world'
 
@@ -143,7 +144,7 @@ export const FAULTS = {
     const from = world.pick()
     const to = world.pick(world.restingOf(from))
     const peer = world.membershipOf(from).peerAt(world.cluster.contactPoints[to]!)!
-    const { calls } = Reflect.get(world.cluster.node(from), 'parts')
+    const { calls } = insideOf(world.cluster.node(from))
     for (let passedMs = 0; passedMs < 3 * IDLE_MS; passedMs += 200) {
       await world.cluster.run(calls.call(peer, 'traffic', null, 500))
       await world.pass(200)

@@ -4,6 +4,7 @@ import type { GossipService } from '../../../packages/server/src/cluster/gossip/
 import type { ClusterView } from '../../../packages/server/src/cluster/topology/cluster-view'
 import type { Membership } from '../../../packages/server/src/cluster/topology/membership'
 import { votersOf } from '../../../packages/server/src/cluster/topology/voters'
+import { insideOf } from '../../inside'
 
 /** With one replica of each key, fewer than half of the others are a node's partners. */
 export const NODES = 16
@@ -43,7 +44,7 @@ export class GossipWorld {
   }
 
   gossipOf(index: number): GossipService {
-    return Reflect.get(this.cluster.node(index), 'services').gossipService
+    return insideOf(this.cluster.node(index)).gossipService
   }
 
   viewOf(index: number): ClusterView {

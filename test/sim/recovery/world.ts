@@ -1,8 +1,8 @@
 import { CassioClient } from '@cassiopeia/client'
 import { onBrokenInvariant } from '@cassiopeia/protocol'
 import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
+import { type Internal, insideOf } from '../../inside'
 import { type Copy, copyOf } from '../damage/damages'
-import type { Inside } from '../tables/inside'
 import { Clients } from './clients'
 import { applyHarm } from './harm'
 import { Machines } from './machines'
@@ -119,7 +119,7 @@ class World {
     const { cluster, machines } = this
     const { by, delayMs } = this.plan.voters!
     const votersAt = (node: number): string[] =>
-      (cluster.node(node) as Inside).membership.changes.authority.voters
+      (insideOf(cluster.node(node)) as Internal).membership.changes.authority.voters
     const leads = (node: number) => cluster.node(node).leadsVoters
     while (!machines.running.some(leads)) await this.sleep(100)
     const leader = machines.running.find(leads)!
@@ -132,7 +132,7 @@ class World {
       if (by === 'add') void joined.then((node) => this.add(node)).catch(() => {})
     }
     const isChanged = (node: number) => votersAt(node).some((id) => !before.includes(id))
-    const { authority } = (cluster.node(leader) as Inside).membership.changes
+    const { authority } = (insideOf(cluster.node(leader)) as Internal).membership.changes
     while (!isChanged(leader) || authority.isChangingVoters) await this.sleep(20)
     await this.sleep(delayMs)
     this.report.note(`the voters change by ${by}`)

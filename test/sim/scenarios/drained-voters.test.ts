@@ -1,4 +1,5 @@
 import { startCluster } from '@cassiopeia/server'
+import { insideOf } from '../../inside'
 import { deepTest } from '../../tiers'
 
 /**
@@ -12,7 +13,7 @@ deepTest(
     const cluster = await startCluster({ simulated: true, nodes: 4, seed: 'drained-voters', node })
     const voters = () => [0, 1, 2, 3].filter((each) => cluster.isRunning(each) && votes(each))
     const votes = (index: number) => {
-      const { membership } = cluster.node(index) as unknown as {
+      const { membership } = insideOf(cluster.node(index)) as unknown as {
         membership: { changes: { authority: { voters: readonly string[] } } }
       }
       return membership.changes.authority.voters.includes(cluster.node(index).nodeId)

@@ -2,6 +2,7 @@ import { isBatchRecordKey } from '@cassiopeia/cql'
 import { sleep } from '@cassiopeia/env'
 import { cellKey } from '@cassiopeia/protocol'
 import type { Node } from '@cassiopeia/server'
+import { insideOf } from '../../inside'
 import { type Direction, type FaultAction, nodeName } from '../faults'
 import { repairStateOf, storeOf } from '../node-gauges'
 import type { AmbushStep, PlannedAmbush } from './draw-tables'
@@ -53,7 +54,7 @@ export class Ambushes {
     if (this.isClosed) return
     const { world, nowMs } = this.stage.scene
     for (const index of this.stage.serving) {
-      const { repair } = (world.cluster.node(index) as Inside).services.tables.parts
+      const { repair } = (insideOf(world.cluster.node(index)) as Inside).tables.parts
       for (const partition of this.partitionsWithRows) repair.markDirty(partition)
     }
     world.simulation.at(nowMs + everyMs, () => this.compare(everyMs))
@@ -87,7 +88,7 @@ export class Ambushes {
   }
 
   private watchNode(index: number, node: Node): void {
-    const { service } = (node as Inside).services.tables
+    const { service } = (insideOf(node) as Inside).tables
     if (service === undefined || this.watched.has(service)) return
     this.watched.add(service)
     const { stage } = this

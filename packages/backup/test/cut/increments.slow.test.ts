@@ -1,4 +1,4 @@
-import type { CellStore } from '@cassiopeia/storage'
+import { insideOf } from '../../../../test/inside'
 import { reportBackup } from '../../src/state/backup-state'
 import { filled, REPOSITORY, startCutCluster, textsOf } from './cut-cluster'
 
@@ -16,7 +16,7 @@ async function backedUp(...options: Parameters<typeof startCutCluster>) {
     cluster.contactPoints
       .map((_, node) => node)
       .filter((node) => cluster.isRunning(node))
-      .map((node) => (cluster.node(node) as unknown as { parts: { store: CellStore } }).parts.store)
+      .map((node) => insideOf(cluster.node(node)).store)
   /** Purges what may be purged. @returns how many tombstones are left on all nodes. */
   const purge = async (): Promise<number> => {
     await prove()

@@ -1,5 +1,6 @@
 import { sleep } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
+import { insideOf } from '../../../../test/inside'
 import { Dispatcher } from '../../../client/src/dispatch/dispatcher'
 import type { Internal } from '../../../server/test/replication/transactions/internals'
 import { cancelRestores } from '../../src/restore/cancel-restores'
@@ -10,7 +11,6 @@ const BEGIN = {
   ...{ action: 'begin', isFull: true, after: '', run: '0123456789abcdef' },
   ...{ request: 'r', from: 'f', point: 'p', done: 0, position: '' },
 }
-const nodeOf = ({ cluster }: Site, index: number) => cluster.node(index) as Internal
 const outcomeOf = (work: Promise<Internal>) =>
   work.then(
     ({ outcome }) => outcome,
@@ -31,7 +31,9 @@ async function emptySite(nodes: number) {
 test('restore --once: a deposed leader has missed its end: it does not run again', async () => {
   await using site = await emptySite(3)
   const { cluster, client } = site
-  const leader = [0, 1, 2].findIndex((i) => nodeOf(site, i).membership.changes.authority.isLeader)
+  const leader = [0, 1, 2].findIndex(
+    (i) => insideOf(site.cluster.node(i)).membership.changes.authority.isLeader,
+  )
   const onPass = (kind: string) => {
     if (kind !== 'write') return
     cluster.pause(leader)
@@ -71,7 +73,7 @@ test('restore --once: one job ends while another opens its point: later writes s
 
 test('restore: copies of begin and cancel arrive late: neither has an effect', async () => {
   await using site = await emptySite(1)
-  const { members } = nodeOf(site, 0).services
+  const { members } = insideOf(site.cluster.node(0)) as Internal
   const answer = jest.spyOn(members, 'answer')
   const send = (report: unknown) =>
     members.answer('restore-report', report, '', site.cluster.node(0).nowMs() + 8_000)
@@ -129,7 +131,7 @@ describe('restore: a change of a quota is sent again', () => {
 
   test('the first attempt to lift it arrives last: the saved quota stays', async () => {
     await using site = await withQuota()
-    const { members } = (site.cluster.node(0) as Internal).services
+    const { members } = insideOf(site.cluster.node(0)) as Internal
     const answer = members.answer.bind(members)
     let release: (() => void) | undefined
     let late: Promise<unknown> | undefined

@@ -1,5 +1,7 @@
 /** A node that is cut off still answers from its old cluster map. Nothing may rely on that. */
+
 import { CqlLevel } from '@cassiopeia/cql'
+import { insideOf } from '../../../../test/inside'
 import { deepTest } from '../../../../test/tiers'
 import { Dispatcher } from '../../../client/src/dispatch/dispatcher'
 import { KeyspaceService } from '../../../server/src/services/keyspaces/keyspace-service'
@@ -20,7 +22,8 @@ async function start(): Promise<Site> {
 
 /** Cuts a follower off. It gets the first request of the next call that lists each kind. */
 function cutOff({ cluster }: Site): () => void {
-  const leads = (i: number) => (cluster.node(i) as Internal).membership.changes.authority.isLeader
+  const leads = (i: number) =>
+    (insideOf(cluster.node(i)) as Internal).membership.changes.authority.isLeader
   const index = leads(2) ? 1 : 2
   cluster.partition([[index], [0, 3 - index]])
   return () => {
@@ -116,7 +119,7 @@ deepTest('restore: one map is old, the members stay silent: time is left for ret
 deepTest('map: it does not fit on the disk of a single node: it is written later', async () => {
   await using site = await Site.start(1, { node: { secret: SECRET } })
   await site.cluster.advance(10_000)
-  const { mapStore } = (site.cluster.node(0) as Internal).membership
+  const { mapStore } = (insideOf(site.cluster.node(0)) as Internal).membership
   const { faults } = site.cluster.machine(0).disk
   const keep = mapStore.keep.bind(mapStore)
   jest.spyOn(mapStore, 'keep').mockImplementationOnce((map) => {

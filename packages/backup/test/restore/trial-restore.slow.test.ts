@@ -2,6 +2,7 @@ import { openBucket, SimS3 } from '@cassiopeia/bucket'
 import { CassioClient } from '@cassiopeia/client'
 import { copyKey, decodeFile, fileKey } from '@cassiopeia/files'
 import { CassioError, sha256Hex } from '@cassiopeia/protocol'
+import { insideOf } from '../../../../test/inside'
 import { chooseSeed } from '../../../../test/seed'
 import { deepTest } from '../../../../test/tiers'
 import type { Internal } from '../../../server/test/replication/transactions/internals'
@@ -84,7 +85,7 @@ test('restore: in place, and the lease lapses at the check: a lost file is left 
   const trial = await start(objects, {}, original)
   await deleteFile(original)
   const { cluster } = trial
-  const { members } = (cluster.node(0) as Internal).services
+  const { members } = insideOf(cluster.node(0))
   const restorer = FileRestorer.prototype as Internal
   const { probe } = restorer
   jest.spyOn(restorer, 'probe').mockImplementationOnce(async function (this: FileRestorer, record) {

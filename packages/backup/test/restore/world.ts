@@ -1,13 +1,13 @@
 import { MemoryBucket } from '@cassiopeia/bucket'
 import { CassioClient, type ClientOptions, StoredValue } from '@cassiopeia/client'
 import { cellSize, sha256Hex } from '@cassiopeia/protocol'
+import { type Internal, insideOf } from '../../../../test/inside'
 import { FixedDeadline } from '../../../client/src/connection/fixed-deadline'
 import {
   type SimulatedCluster,
   type SimulatedClusterOptions,
   startCluster,
 } from '../../../server/src'
-import type { Internal } from '../../../server/test/replication/transactions/internals'
 import {
   type CellPage,
   CollectionDigest,
@@ -125,7 +125,7 @@ export class Site {
 
   /** Delays the first node's answers about the record, so that only its lease can stop a run. */
   delayReports(): void {
-    const { members } = (this.cluster.node(0) as Internal).services
+    const { members } = insideOf(this.cluster.node(0)) as Internal
     const answer = members.answer.bind(members)
     members.answer = async (...call: unknown[]) => {
       if (call[0] === 'restore-report') await this.cluster.simulation.sleep(3_000)

@@ -1,6 +1,7 @@
 /** The calls that begin and end the fillings of a restore, if answers are lost or late. */
 
 import { CqlLevel } from '@cassiopeia/cql'
+import { insideOf } from '../../../../test/inside'
 import { deepTest } from '../../../../test/tiers'
 import { SchemaService } from '../../../server/src/services/tables/schema/schema-service'
 import { TableWorld } from '../../../server/test/tables/cluster'
@@ -50,8 +51,7 @@ test('restore, tables: the node dies before it answers begin: the restore goes o
     const { cluster } = site
     await site.backUp()
     await run('TRUNCATE shop.t')
-    // biome-ignore lint/complexity/useLiteralKeys: the field is private
-    const schemas = [0, 1, 2].map((i) => cluster.node(i)['services'].tables.load().schema)
+    const schemas = [0, 1, 2].map((i) => insideOf(cluster.node(i)).tables.load().schema)
     afterFill(async (count, service) => {
       if (count > 1) return
       cluster.kill(schemas.indexOf(service))
@@ -126,8 +126,7 @@ deepTest('restore, tables: a quorum misses the switch: the restore ends only whe
     const { cluster } = site
     await site.backUp()
     await run('TRUNCATE shop.t')
-    // biome-ignore lint/complexity/useLiteralKeys: the field is private
-    const services = [0, 1, 2, 3, 4].map((i) => cluster.node(i)['services'].tables.load())
+    const services = [0, 1, 2, 3, 4].map((i) => insideOf(cluster.node(i)).tables.load())
     const { changeForRestore } = SchemaService.prototype
     let state = 'filling'
     const edits = jest.spyOn(SchemaService.prototype, 'changeForRestore')

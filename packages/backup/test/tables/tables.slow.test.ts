@@ -8,6 +8,7 @@ import {
   readUint32,
   unpackCells,
 } from '@cassiopeia/protocol'
+import { insideOf } from '../../../../test/inside'
 import { chooseSeed } from '../../../../test/seed'
 import { byTier, deepTest } from '../../../../test/tiers'
 import {
@@ -303,8 +304,7 @@ deepTest(
     expect(await tables.contents()).toEqual(saved)
 
     const isFilling = () => {
-      // biome-ignore lint/complexity/useLiteralKeys: the field is private
-      const { current } = site.cluster.node(0)['services'].tables.service!.schema
+      const { current } = insideOf(site.cluster.node(0)).tables.service!.schema
       return current.tables.some(({ stored }) => stored.filling !== undefined)
     }
     await tables.killRestore(50)
@@ -314,8 +314,7 @@ deepTest(
 
     await tables.killRestore(50, { keyspace: 'shop', table: 't' })
     await site.cluster.advance(1_000)
-    // biome-ignore lint/complexity/useLiteralKeys: the field is private
-    const { parts, schema } = site.cluster.node(0)['services'].tables.service!
+    const { parts, schema } = insideOf(site.cluster.node(0)).tables.service!
     const expiry = new FillingExpiry({ ...parts, schema })
     for (const laterMs of [0, FILLING_KEPT_MS / 2, FILLING_KEPT_MS]) {
       expect(isFilling()).toBe(true)

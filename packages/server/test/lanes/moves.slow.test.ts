@@ -1,5 +1,5 @@
 import { CassioClient } from '@cassiopeia/client'
-import type { NodeParts } from '../../src/node/node-parts'
+import { insideOf } from '../../../../test/inside'
 import { LaneCluster } from './lane-cluster'
 
 const node = { antiEntropy: false }
@@ -39,7 +39,7 @@ describe('lanes: moves', () => {
     cluster.partition([lanes.machines[0]!.nodes, [1, 2]])
     await cluster.run(lanes.restart(0), 60_000)
     await cluster.advance(3_000)
-    const { diskMark } = (lanes.node(0, 1) as unknown as { parts: NodeParts }).parts.identity
+    const { diskMark } = insideOf(lanes.node(0, 1)).identity
     expect(diskMark).toHaveProperty('isAdmitted', false)
     cluster.heal()
     await cluster.run(lanes.connected(), 60_000)

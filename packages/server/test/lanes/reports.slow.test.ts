@@ -1,5 +1,5 @@
+import { insideOf } from '../../../../test/inside'
 import type { SimulatedCluster } from '../../src'
-import type { NodeParts } from '../../src/node/node-parts'
 import { ask } from '../protocols/http/http-client'
 import { LaneCluster } from './lane-cluster'
 
@@ -85,7 +85,7 @@ describe('lanes: reports', () => {
 
   test('problems: both lanes find their disk full: one problem, of the machine', async () => {
     const spies = [0, 1].map((lane) => {
-      const { store } = Reflect.get(lanes.node(0, lane), 'parts') as NodeParts
+      const { store } = insideOf(lanes.node(0, lane))
       const stats = { ...store.stats(), diskFull: true }
       return jest.spyOn(store, 'stats').mockReturnValue(stats)
     })

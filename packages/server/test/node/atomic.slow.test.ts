@@ -8,7 +8,7 @@ import {
   ValueKind,
   WriteMode,
 } from '@cassiopeia/protocol'
-import type { NodeParts } from '../../src/node/node-parts'
+import { insideOf } from '../../../../test/inside'
 import { connectClient, failure, keyHeldBy, withCluster } from './support'
 
 /** Clients whose first node is another one each. */
@@ -200,7 +200,7 @@ describe('atomic operations', () => {
       const hash = keyHash(key, 0, key.length)
       const { partition } = client.where('k')
       const [first, ...others] = [0, 1, 2].map((index) => {
-        return (cluster.node(index) as unknown as { parts: NodeParts }).parts
+        return insideOf(cluster.node(index))
       })
       const newStamp = () => {
         const stamp = Buffer.alloc(STAMP_BYTES)

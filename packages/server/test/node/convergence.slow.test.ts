@@ -1,5 +1,6 @@
 import { ReplicaOutcome } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
+import { insideOf } from '../../../../test/inside'
 import type { NodeOptions, SimulatedCluster } from '../../src'
 import { connectClient, failure, withCluster } from './support'
 
@@ -11,7 +12,7 @@ const OPTIONS: Partial<NodeOptions> = {
 }
 
 function storeOf(cluster: SimulatedCluster, node: number): CellStore {
-  return (cluster.node(node) as unknown as { parts: { store: CellStore } }).parts.store
+  return insideOf(cluster.node(node)).store
 }
 
 /** What a node itself holds: key to value, null for a tombstone. */

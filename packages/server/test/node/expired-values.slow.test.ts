@@ -1,4 +1,5 @@
 import type { CellStore } from '@cassiopeia/storage'
+import { insideOf } from '../../../../test/inside'
 import { deepTest } from '../../../../test/tiers'
 import type { SimulatedCluster } from '../../src'
 import { RespClient } from '../protocols/redis/resp-client'
@@ -8,7 +9,7 @@ const node = { partitionBits: 10, repairIntervalMs: 1_000, repairLagMs: 200, hin
 const KEYS = Array.from({ length: 40 }, (_, i) => `key-${i}`)
 
 function storeOf(cluster: SimulatedCluster, index: number): CellStore {
-  return (cluster.node(index) as unknown as { parts: { store: CellStore } }).parts.store
+  return insideOf(cluster.node(index)).store
 }
 
 function flush(cluster: SimulatedCluster, indexes: readonly number[]): Promise<unknown> {

@@ -1,6 +1,7 @@
 import { CassioClient } from '@cassiopeia/client'
 import { KeyedRandom, type Ports, Simulation } from '@cassiopeia/env'
 import { type CassioError, MessageType, pack } from '@cassiopeia/protocol'
+import { insideOf } from '../../../../test/inside'
 import { byTier } from '../../../../test/tiers'
 import { type Node, type NodeOptions, startCluster, startNode } from '../../src'
 import { connectClient, failure, withCluster } from './support'
@@ -160,7 +161,7 @@ describe('formation', () => {
       founders.nodes[2] = await founders.start(2, {}, { ...ports, disk })
       await simulation.run(Promise.all(founders.nodes.map((node) => node.formed)))
       await simulation.advance(200)
-      const others = founders.nodes.map((node) => Reflect.get(node, 'services').acceptor.size)
+      const others = founders.nodes.map((node) => insideOf(node).acceptor.size)
       expect([seed, ...others]).toEqual([seed, 2, 2, 2])
     }
   })

@@ -1,4 +1,4 @@
-import type { NodeServices } from '../../src/node/node-services'
+import { insideOf } from '../../../../test/inside'
 import { withAccess } from '../cluster/access/support'
 
 /**
@@ -22,7 +22,7 @@ test('calls: a node serves every released name, to clients or to nodes', () =>
   withAccess(
     async (world, cluster) => {
       const node = cluster.node(0)
-      const { nodeCalls } = (node as unknown as { services: NodeServices }).services
+      const { nodeCalls } = insideOf(node)
       // A call that is known answers, or fails for its missing parameters.
       const isKnown = (answer: Promise<unknown>) =>
         answer.then(

@@ -14,12 +14,13 @@ import {
 } from '@cassiopeia/protocol'
 import { Visit } from '@cassiopeia/storage'
 import { heed } from '../../../../test/advice/heed'
+import { insideOf } from '../../../../test/inside'
 import { takeCut } from '../../../backup/src'
 import type { SimulatedCluster } from '../../src'
 import { LevelRaiser } from '../../src/cluster/members/feature-level-raiser'
 import { renamedKey } from '../../src/services/compat/rename-leftover'
 import { PartitionCells, unstampedCell } from '../replication/coordinator/partition-cells'
-import { insideOf, storeOf } from '../replication/streaming/contents'
+import { storeOf } from '../replication/streaming/contents'
 import { collect, connectClient, failure, withCluster } from './support'
 
 /** Releases hash every key, also those that now name a keyspace or a partition. */
@@ -151,7 +152,7 @@ const RENAMING = { ...LATEST, renameReservedKeys: true }
 const VALUE = Buffer.from('value')
 
 function problemsOf(cluster: SimulatedCluster, index: number) {
-  const { problems = [] } = insideOf(cluster, index).services.reports.status()
+  const { problems = [] } = insideOf(cluster.node(index)).reports.status()
   return problems.filter(({ kind }) => kind === 'reserved-keys')
 }
 

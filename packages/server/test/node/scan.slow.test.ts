@@ -1,5 +1,6 @@
 import { decodeResult, MessageType } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
+import { insideOf } from '../../../../test/inside'
 import { byTier, deepOnly } from '../../../../test/tiers'
 import { connectClient, withCluster } from './support'
 import { WireClient } from './wire-client'
@@ -37,7 +38,7 @@ describe('scan', () => {
       const client = await connectClient(cluster)
       const names = Array.from({ length: 2_000 }, (_, i) => `key ${i}`)
       await cluster.run(client.setMany(names.map((name) => [name, 'x'.repeat(100)])))
-      const store: CellStore = Reflect.get(cluster.node(0), 'parts').store
+      const store: CellStore = insideOf(cluster.node(0)).store
       await cluster.run(store.flush())
       const { disk } = cluster.machine(0)
       const walk = async (prefix: string) => {
@@ -67,7 +68,7 @@ describe('scan', () => {
         }
         let reads = 0
         for (let i = 0; i < nodes; i += 1) {
-          const store: CellStore = Reflect.get(cluster.node(i), 'parts').store
+          const store: CellStore = insideOf(cluster.node(i)).store
           const scanRange = store.scanRange.bind(store)
           jest.spyOn(store, 'scanRange').mockImplementation((...call) => {
             reads += 1

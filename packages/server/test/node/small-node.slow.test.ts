@@ -1,5 +1,5 @@
+import { insideOf } from '../../../../test/inside'
 import { deepOnly } from '../../../../test/tiers'
-import type { NodeServices } from '../../src/node/node-services'
 import { RespClient } from '../protocols/redis/resp-client'
 import { connectClient, withCluster } from './support'
 
@@ -92,7 +92,7 @@ test('small node: one long answer: arrives, or is refused with its cause', async
 test('small node: large transactions get no turn: they fail in time, and keep nothing', async () => {
   await withCluster({ nodes: 1, seed: 4, node: SMALLEST }, async (cluster) => {
     const redis = await RespClient.dial(cluster)
-    const { services } = cluster.node(0) as unknown as { services: NodeServices }
+    const services = insideOf(cluster.node(0))
     const { largeTransactions } = services.redis
     const multi = [['MULTI'], ['SET', 'a', Buffer.alloc(MIB)], ['EXEC']]
     const run = () => cluster.run(Promise.all(multi.map((words) => redis.ask(...words))))

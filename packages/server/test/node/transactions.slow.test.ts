@@ -1,5 +1,5 @@
 import type { CassioClient, Transaction } from '@cassiopeia/client'
-import type { NodeParts } from '../../src/node/node-parts'
+import { insideOf } from '../../../../test/inside'
 import { recordKeyOf } from '../../src/replication/transactions/transaction-record'
 import { connectClient, failure, withCluster } from './support'
 
@@ -110,7 +110,7 @@ describe('transactions', () => {
     await withCluster({ nodes: 3, seed: 3 }, async (cluster) => {
       const client = await connectClient(cluster)
       await cluster.run(client.set('a', 'before'))
-      const { serial } = (cluster.node(0) as unknown as { parts: NodeParts }).parts
+      const { serial } = insideOf(cluster.node(0))
       const keys = ['a', 'absent', 'written'].map((key) => Buffer.from(key))
       const lock = async () => {
         const untilMs = cluster.node(0).nowMs() + 10_000

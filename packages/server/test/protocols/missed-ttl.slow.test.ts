@@ -1,8 +1,8 @@
 /** A node serves writes although it has missed a change of a keyspace's time to live. */
+import { insideOf } from '../../../../test/inside'
 import type { SimulatedCluster } from '../../src'
 import { connectClient, withCluster } from '../node/support'
 import { WireClient } from '../node/wire-client'
-import type { Internal } from '../replication/transactions/internals'
 import { followerOf } from '../tables/cluster'
 import { createKeyspaces, editKeyspace } from './keyspace-support'
 import { RespClient } from './redis/resp-client'
@@ -10,7 +10,7 @@ import { RespClient } from './redis/resp-client'
 const OPTIONS = { nodes: 3, seed: 1, node: { partitionBits: 10 } }
 
 function holdMaps(cluster: SimulatedCluster, node: number): jest.SpyInstance {
-  return jest.spyOn((cluster.node(node) as Internal).membership, 'offer').mockImplementation()
+  return jest.spyOn(insideOf(cluster.node(node)).membership, 'offer').mockImplementation()
 }
 
 /** Sends commands, and returns the last reply. */

@@ -1,4 +1,5 @@
 import type { KeyspaceEdit } from '@cassiopeia/protocol'
+import { insideOf } from '../../../../test/inside'
 import type { SimulatedCluster } from '../../src'
 import { KeyService } from '../../src/services/keys/key-service'
 import { AccessWorld } from '../cluster/access/support'
@@ -38,7 +39,7 @@ async function begin(cluster: SimulatedCluster, line: string, bodyBytes = 0, nod
 }
 
 function membershipOf(cluster: SimulatedCluster, node: number): Internal {
-  return (cluster.node(node) as Internal).membership
+  return insideOf(cluster.node(node)).membership
 }
 
 /** Keeps new maps from a node. @returns a function that gives it the latest, and no other. */

@@ -9,6 +9,7 @@ import {
   loadClient,
 } from '@cassiopeia/cql'
 import { parseAddress } from '@cassiopeia/protocol'
+import { insideOf } from '../../../../test/inside'
 import { PageBuilder } from '../../../storage/src/engine/range/page-builder'
 import type { SimulatedCluster, SimulatedClusterOptions } from '../../src'
 import { withCluster } from '../node/support'
@@ -114,8 +115,7 @@ export async function withTables(
 
 /** Returns node 2, or node 1 if node 2 leads the voters: its pause would hold up changes. */
 export function followerOf(cluster: SimulatedCluster): number {
-  // biome-ignore lint/complexity/useLiteralKeys: the field is private
-  return cluster.node(2)['services'].membership.changes.authority.isLeader ? 1 : 2
+  return insideOf(cluster.node(2)).membership.changes.authority.isLeader ? 1 : 2
 }
 
 /** Returns the CqlError with which `work` fails. */

@@ -1,6 +1,7 @@
 /** Nodes that lack a drop must not acknowledge writes for a new table of the same name. */
 
 import { CqlLevel } from '@cassiopeia/cql'
+import { insideOf } from '../../../../test/inside'
 import { deepTest } from '../../../../test/tiers'
 import type { SimulatedCluster } from '../../src'
 import { editKeyspace } from '../protocols/keyspace-support'
@@ -14,8 +15,7 @@ const DROP = 'DROP TABLE IF EXISTS other.t'
 afterEach(() => jest.restoreAllMocks())
 
 function partsOf(cluster: SimulatedCluster, node: number) {
-  // biome-ignore lint/complexity/useLiteralKeys: the field is private
-  return cluster.node(node)['services'].tables.load().parts
+  return insideOf(cluster.node(node)).tables.load().parts
 }
 
 const NODES = [0, 1, 2, 3, 4]

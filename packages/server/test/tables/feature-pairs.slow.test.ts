@@ -1,7 +1,9 @@
 /** Schedules in which CQL tables meet another feature: see `test/feature-pairs.md`. */
+
 import { CqlLevel, type CqlSession, tablesSpan } from '@cassiopeia/cql'
 import { CassioError, isTombstone, keyspaceNumber } from '@cassiopeia/protocol'
 import { Visit } from '@cassiopeia/storage'
+import { insideOf } from '../../../../test/inside'
 import { deepTest } from '../../../../test/tiers'
 import type { SimulatedCluster } from '../../src'
 import { PeerCalls } from '../../src/base/transport/peer-calls'
@@ -72,8 +74,7 @@ async function countCells(cluster: SimulatedCluster, index: number): Promise<num
 }
 
 function partsOf(cluster: SimulatedCluster, index: number): TableServiceParts {
-  // biome-ignore lint/complexity/useLiteralKeys: the field is private
-  return cluster.node(index)['services'].tables.load().parts
+  return insideOf(cluster.node(index)).tables.load().parts
 }
 
 /** Keeps new maps from a node, as after a pause or a cut. @returns a function that delivers them. */

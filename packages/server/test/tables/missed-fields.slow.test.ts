@@ -1,6 +1,7 @@
 /** Changes of the schema that a node has missed, and that `missed-schema` does not cover. */
 
 import { CqlLevel } from '@cassiopeia/cql'
+import { insideOf } from '../../../../test/inside'
 import { deepTest } from '../../../../test/tiers'
 import { codeNameOf, followerOf, withTables } from './cluster'
 
@@ -92,8 +93,7 @@ deepTest.each([
     withTables({ nodes: 5 }, async (world, cluster) => {
       const [admin, late] = [world.newSession([0]), world.newSession([followerOf(cluster)])]
       await cluster.run(late.run('SELECT * FROM system.local'))
-      // biome-ignore lint/complexity/useLiteralKeys: the field is private
-      const { membership } = cluster.node(followerOf(cluster))['services'].tables.load().parts
+      const { membership } = insideOf(cluster.node(followerOf(cluster))).tables.load().parts
       const held = jest.spyOn(membership, 'onMap').mockReturnValue()
       for (const text of made) await cluster.run(admin.run(text))
       cluster.partition([

@@ -1,5 +1,7 @@
 /** A node serves statements although it has missed a change of the schema. */
+
 import { CqlLevel } from '@cassiopeia/cql'
+import { insideOf } from '../../../../test/inside'
 import type { SimulatedCluster } from '../../src'
 import { editKeyspace } from '../protocols/keyspace-support'
 import { codeNameOf, followerOf, KEYSPACE, withTables } from './cluster'
@@ -30,8 +32,7 @@ async function whileBehind<Result>(
   change: () => Promise<unknown>,
   send: () => Promise<Result>,
 ): Promise<Result> {
-  // biome-ignore lint/complexity/useLiteralKeys: the field is private
-  const { membership } = cluster.node(followerOf(cluster))['services'].tables.load().parts
+  const { membership } = insideOf(cluster.node(followerOf(cluster))).tables.load().parts
   const held = jest.spyOn(membership, 'onMap').mockReturnValue()
   await change()
   const answers = send()

@@ -1,6 +1,7 @@
 import { CqlLevel } from '@cassiopeia/cql'
 import { sleep } from '@cassiopeia/env'
-import { type Internal, partsOf } from '../replication/transactions/internals'
+import { type Internal, insideOf } from '../../../../test/inside'
+import { partsOf } from '../replication/transactions/internals'
 import { withTables } from './cluster'
 
 const schema = ['CREATE TABLE n (k int PRIMARY KEY, x counter)']
@@ -46,7 +47,7 @@ test('stop: a forwarded update waits for a cluster map at its leader: it is answ
     const stopping = cluster.node(0).context
     const caller = cluster.node(2).context
     // Node 0 takes 600 ms to store the next map, as with a slow disk.
-    const { mapStore } = (cluster.node(0) as Internal).services.membership
+    const { mapStore } = (insideOf(cluster.node(0)) as Internal).membership
     const keep = mapStore.keep.bind(mapStore)
     const { timers } = partsOf(cluster, 0).ports
     mapStore.keep = (map: unknown) => sleep(timers, 600).then(() => keep(map))

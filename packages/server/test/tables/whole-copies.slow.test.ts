@@ -2,11 +2,11 @@
 
 import { CqlLevel } from '@cassiopeia/cql'
 import { cellKey, ReplicaOutcome } from '@cassiopeia/protocol'
+import { insideOf } from '../../../../test/inside'
 import { byTier, deepOnly, deepTest } from '../../../../test/tiers'
 import { Ingestion } from '../../../storage/src/engine/ingestion'
 import { StoreEngine } from '../../../storage/src/engine/store-engine'
 import type { SimulatedCluster } from '../../src'
-import type { NodeServices } from '../../src/node/node-services'
 import { SliceCore } from '../../src/replication/coordinator/slice-core'
 import { LocalRepairPeer } from '../../src/replication/repair/local-repair-peer'
 import { StagedTail } from '../../src/replication/repair/staged-tail'
@@ -404,7 +404,7 @@ describe('streams', () => {
       await writeAlone(world, batch)
       const { disk } = cluster.machine(0)
       disk.flipBit(disk.paths().find((path) => path.includes('/tables/'))!, 800)
-      const { repair } = Reflect.get(cluster.node(1), 'services') as NodeServices
+      const { repair } = insideOf(cluster.node(1))
       const view = sharedOf(cluster, 1).view!
       const ports = {
         own: repair.ownSide,

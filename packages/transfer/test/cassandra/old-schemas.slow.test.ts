@@ -1,12 +1,13 @@
 /** An import must not rely on what it has learned of the cluster's tables earlier. */
+
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { loadClient } from '@cassiopeia/cql'
 import { sleep } from '@cassiopeia/env'
 import { parseAddress } from '@cassiopeia/protocol'
+import { type Internal, insideOf } from '../../../../test/inside'
 import { deepTest } from '../../../../test/tiers'
-import type { Internal } from '../../../server/test/replication/transactions/internals'
 import {
   type CassandraCheckpoint,
   CassandraCheckpointFile,
@@ -67,7 +68,7 @@ for (const turn of [0, 1, 2])
     const cluster = world.clusters[1]!
     await cluster.advance(5_000)
     const { mapStore } = [0, 1, 2]
-      .map((i) => (cluster.node(i) as Internal).membership)
+      .map((i) => (insideOf(cluster.node(i)) as Internal).membership)
       .findLast(({ changes }) => !changes.authority.isLeader)
     const keep = mapStore.keep.bind(mapStore)
     mapStore.keep = (map: unknown) =>
@@ -83,7 +84,7 @@ deepTest('schema agreement: one node hangs, and another is briefly behind: it wa
   world = await TwoClusters.start(3, [CREATE])
   const cluster = world.clusters[1]!
   await cluster.advance(5_000)
-  const membershipOf = (i: number) => (cluster.node(i) as Internal).membership
+  const membershipOf = (i: number) => (insideOf(cluster.node(i)) as Internal).membership
   const leader = [0, 1, 2].findIndex((i) => membershipOf(i).changes.authority.isLeader)
   const address = parseAddress(cluster.contactPoints[leader]!)
   const other = new (loadClient().CqlSession)(cluster.clientPorts(), [address])

@@ -22,6 +22,7 @@ import type { IndexService } from '../../../../packages/server/src/services/tabl
 import type { StoredIndex } from '../../../../packages/server/src/services/tables/indexes/stored-index'
 import { walk } from '../../../../packages/server/src/services/tables/indexes/walk'
 import { isLocalTable } from '../../../../packages/storage/src/table/table-info'
+import { insideOf } from '../../../inside'
 import { nodeName } from '../../faults'
 import { viewOf } from '../../members/map-watch'
 import { storeOf } from '../../node-gauges'
@@ -35,7 +36,7 @@ const WAIT_MS_MAX = 90_000
 const DOWN_MS = 300
 
 export function indexesOf(node: Node): IndexService {
-  return (node as Inside).services.tables.service?.indexes
+  return (insideOf(node) as Inside).tables.service?.indexes
 }
 
 /** Checks the postings in the stores, without the cleaner's own rule, and damages them. */
@@ -170,7 +171,7 @@ async function readIndexes(node: Node) {
     return true
   })
   const all: StoredIndex[] = [
-    ...((node as Inside).parts.catalogue.catalogue?.indexes.values() ?? []),
+    ...((insideOf(node).tables as Inside).parts.catalogue.catalogue?.indexes.values() ?? []),
   ]
   const built = all.filter(({ isBuilt }) => isBuilt)
   for (const { partition } of built) partitions.add(partition)

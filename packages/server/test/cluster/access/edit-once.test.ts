@@ -1,8 +1,8 @@
 import { CassioClient } from '@cassiopeia/client'
 import type { ClusterAccess, UsersAnswer } from '@cassiopeia/protocol'
+import { insideOf } from '../../../../../test/inside'
 import { EDITS_KEPT, editOnce } from '../../../src/cluster/access/edit-once'
 import { failure } from '../../node/support'
-import type { Internal } from '../../replication/transactions/internals'
 import { grant, SECRET, withAccess } from './support'
 
 describe('access: an edit arrives twice', () => {
@@ -42,7 +42,7 @@ describe('access: an edit arrives twice', () => {
     withAccess(async (world, cluster) => {
       await world.add('ann')
       const leader = [0, 1, 2].findIndex(
-        (index) => (cluster.node(index) as Internal).membership.changes.authority.isLeader,
+        (index) => insideOf(cluster.node(index)).membership.changes.authority.isLeader,
       )
       const node = cluster.node((leader + 1) % 3)
       const { epoch } = node

@@ -1,9 +1,8 @@
 import { CassioClient } from '@cassiopeia/client'
 import type { ProblemKind } from '@cassiopeia/protocol'
+import { insideOf } from '../../../../../test/inside'
 import { deepTest } from '../../../../../test/tiers'
 import { startCluster } from '../../../src'
-import type { NodeParts } from '../../../src/node/node-parts'
-import type { NodeServices } from '../../../src/node/node-services'
 
 const KEYS = Array.from({ length: 200 }, (_, i) => `k${i}`)
 
@@ -22,10 +21,8 @@ async function connect(nodes = 3): Promise<void> {
   await cluster.advance(3_000)
 }
 
-const authority = (node: number) =>
-  (cluster.node(node) as unknown as NodeServices).membership.changes.authority
-const storeOf = (node: number) =>
-  (cluster.node(node) as unknown as { parts: NodeParts }).parts.store
+const authority = (node: number) => insideOf(cluster.node(node)).membership.changes.authority
+const storeOf = (node: number) => insideOf(cluster.node(node)).store
 const restart = (node: number, options = {}) => cluster.run(cluster.restart(node, options))
 const changeMap = () => cluster.run(client.keyspaces.create('later', { timeoutMs: 20_000 }))
 

@@ -1,3 +1,4 @@
+import { insideOf } from '../../../../../test/inside'
 import { holdsNothing } from '../../../src/cluster/members/departure'
 import { withCluster } from '../../node/support'
 import type { Internal } from '../../replication/transactions/internals'
@@ -17,7 +18,7 @@ test('drain: the node writes its maps slowly: its last stored map shows the hand
   const node = { partitionBits: 10, replicationFactor: 1 }
   await withCluster({ nodes: 2, seed: 1, node }, async (cluster) => {
     await cluster.advance(10_000)
-    const { membership } = cluster.node(1) as Internal
+    const { membership } = insideOf(cluster.node(1)) as Internal
     const { mapStore, identity } = membership
     const { storeLevel } = membership
     membership.storeLevel = async (level: number) => {

@@ -1,5 +1,6 @@
 import { sleep } from '@cassiopeia/env'
 import type { MembersAnswer } from '@cassiopeia/protocol'
+import { insideOf } from '../../../../../test/inside'
 import { deepTest } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { connectClient, failure, withCluster } from '../../node/support'
@@ -8,7 +9,7 @@ import { AccessWorld, SECRET, withAccess } from '../access/support'
 
 const FOUR = [0, 1, 2, 3]
 const authorityOf = (cluster: SimulatedCluster, index: number) =>
-  (cluster.node(index) as Internal).membership.changes.authority
+  (insideOf(cluster.node(index)) as Internal).membership.changes.authority
 const leaderOf = (cluster: SimulatedCluster) =>
   cluster.contactPoints.findIndex((_, index) => authorityOf(cluster, index).isLeader)
 const nonVoterOf = (cluster: SimulatedCluster) =>
@@ -24,7 +25,7 @@ function withFour(body: Parameters<typeof withAccess>[0]) {
 function holdFirstAttempt(cluster: SimulatedCluster, from: number, heldMethod: string) {
   const held: { release?: () => void } = {}
   for (const index of FOUR.filter((each) => each !== from)) {
-    const { members } = (cluster.node(index) as Internal).services
+    const { members } = insideOf(cluster.node(index)) as Internal
     const answer = members.answer.bind(members)
     members.answer = async (method: string, ...rest: unknown[]) => {
       if (method === heldMethod && held.release === undefined) {
@@ -134,7 +135,9 @@ test('leader calls: a removal with loss ends a tombstone hold: earlier plans are
       const [leader, dead] = [leaderOf(cluster), nonVoterOf(cluster)]
       const node = cluster.node(leader) as Internal
       const hold = { action: 'begin', to: 'repository' }
-      await cluster.run(node.services.members.answer('tombstone-hold', hold, '', node.nowMs()))
+      await cluster.run(
+        (insideOf(node) as Internal).members.answer('tombstone-hold', hold, '', node.nowMs()),
+      )
       const members = (call: object) =>
         world.call<MembersAnswer>('members', call, undefined, leader)
       const wish = { drain: [cluster.contactPoints[leader]] }
@@ -178,7 +181,8 @@ test('peer calls: the peer leaves the cluster map: its pending calls fail at onc
   withCluster({ nodes: 4, seed: 3, node: { silenceMaxMs: 600_000 } }, async (cluster) => {
     await cluster.advance(10_000)
     const gone = nonVoterOf(cluster)
-    const { membership, parts } = cluster.node(leaderOf(cluster)) as Internal
+    const parts = insideOf(cluster.node(leaderOf(cluster))) as Internal
+    const { membership } = parts
     const address = cluster.contactPoints[gone]!
     const client = await connectClient(cluster, {
       contactPoints: [cluster.contactPoints[leaderOf(cluster)]!],

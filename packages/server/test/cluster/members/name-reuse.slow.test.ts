@@ -4,6 +4,7 @@ import {
   type KeyspaceEdit,
   keyspaceNumber,
 } from '@cassiopeia/protocol'
+import { type Internal, insideOf } from '../../../../../test/inside'
 import { deepTest } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { editKeyspaces } from '../../../src/cluster/members/edit-keyspaces'
@@ -11,7 +12,6 @@ import { reusedNames } from '../../../src/cluster/topology/freed-names'
 import { applyChange } from '../../../src/cluster/topology/map-change'
 import { withCluster } from '../../node/support'
 import { editKeyspace } from '../../protocols/keyspace-support'
-import type { Internal } from '../../replication/transactions/internals'
 
 const node = { partitionBits: 10 }
 const CREATE: KeyspaceEdit = { action: 'create', name: 's' }
@@ -90,7 +90,7 @@ test('name reuse: the leader gets no answers for a moment: it asks again', () =>
     for (const edit of [CREATE, PURGE]) await editKeyspace(cluster, edit)
     let lost = 0
     for (const index of [0, 1, 2]) {
-      const { membership, calls } = (cluster.node(index) as Internal).services.members.parts
+      const { membership, calls } = (insideOf(cluster.node(index)) as Internal).members.parts
       const call = calls.call.bind(calls)
       membership.changes.reportedEpochOf = () => 0
       calls.call = (peer: unknown, method: string, ...rest: unknown[]) =>
@@ -103,8 +103,7 @@ test('name reuse: the leader gets no answers for a moment: it asks again', () =>
 test('name reuse: many drops and new names: one entry remains, and covers them all', () =>
   withCluster({ nodes: 1, node }, async (cluster) => {
     await editKeyspace(cluster, CREATE)
-    // biome-ignore lint/complexity/useLiteralKeys: the field is private
-    let { map } = cluster.node(0)['services'].membership.view!
+    let { map } = (insideOf(cluster.node(0)) as Internal).membership.view!
     const apply = (edit: KeyspaceEdit) => {
       map = applyChange(map, editKeyspaces(map, edit).change!)
     }

@@ -1,5 +1,6 @@
 import { CassioClient } from '@cassiopeia/client'
 import type { KeyspaceEdit, KeyspaceList, UsersAnswer } from '@cassiopeia/protocol'
+import { insideOf } from '../../../../../test/inside'
 import { deepOnly, deepTest } from '../../../../../test/tiers'
 import { Dispatcher } from '../../../../client/src/dispatch/dispatcher'
 import type { SimulatedCluster } from '../../../src'
@@ -15,13 +16,17 @@ const PURGE: KeyspaceEdit = { ...DROP, purge: true }
 const editId = Buffer.alloc(8, 7)
 
 const leaderOf = (cluster: SimulatedCluster) =>
-  [0, 1, 2].findIndex((i) => (cluster.node(i) as Internal).membership.changes.authority.isLeader)
+  [0, 1, 2].findIndex(
+    (i) => (insideOf(cluster.node(i)) as Internal).membership.changes.authority.isLeader,
+  )
 
 /** Sends one attempt of an edit, as a node that forwards it does. */
 function attempt(cluster: SimulatedCluster, edit: KeyspaceEdit, isRepeat: boolean) {
   const node = cluster.node(0) as Internal
   const call = { edit, editId, isRepeat }
-  return cluster.run(node.services.members.answer('keyspace-edit', call, '', node.nowMs() + 8_000))
+  return cluster.run(
+    (insideOf(node) as Internal).members.answer('keyspace-edit', call, '', node.nowMs() + 8_000),
+  )
 }
 
 test.each<[string, KeyspaceEdit[], KeyspaceEdit, KeyspaceEdit]>([
@@ -104,7 +109,9 @@ describe('edits: more overtake a late attempt than the map lists', () => {
     const ask = (method: string, call: object, index = 0) => {
       const node = cluster.node(index) as Internal
       const dated = { ...call, sinceEpoch }
-      return cluster.run(node.services.members.answer(method, dated, '', node.nowMs() + 8_000))
+      return cluster.run(
+        (insideOf(node) as Internal).members.answer(method, dated, '', node.nowMs() + 8_000),
+      )
     }
     const run = { run: idOf(4).toString('hex'), after: '', request: 'r', from: 'f', point: 'p' }
     const calls: [string, object][] = [
@@ -200,20 +207,25 @@ test('access: a restarted leader calls an edit stale: so does the next leader', 
     await cluster.run(idle.connect())
     for (let n = 0; n <= EDITS_KEPT; n += 1) await world.edit({ do: 'remove-users', names: ['x'] })
     const leader = leaderOf(cluster)
-    const { members } = (cluster.node(leader) as Internal).services
+    const { members } = insideOf(cluster.node(leader)) as Internal
     // This is what a restart does to the leader's memory. The other nodes keep theirs.
     members.edits = new EditMemory()
     const edit = { do: 'change-user', name: 'ann', rules: [grant('write')], editId, sinceEpoch }
     const attempt = (isRepeat: boolean) => {
       const node = cluster.node((leader + 1) % 3) as Internal
       const call = { ...edit, isRepeat }
-      const answer = node.services.members.answer('access', call, '', node.nowMs() + 20_000)
+      const answer = (insideOf(node) as Internal).members.answer(
+        'access',
+        call,
+        '',
+        node.nowMs() + 20_000,
+      )
       return failure(cluster.run(answer))
     }
     expect(await attempt(true)).toMatchObject({ code: 'CASSIO_STALE_MAP', applied: 'unknown' })
 
     // The idle client's edit is stale too. A slow commit makes the client hedge it.
-    const { authority } = (cluster.node(leader) as Internal).membership.changes
+    const { authority } = (insideOf(cluster.node(leader)) as Internal).membership.changes
     const propose = authority.propose.bind(authority)
     authority.propose = (change: unknown) =>
       cluster.simulation.sleep(150).then(() => propose(change))
@@ -235,7 +247,7 @@ deepTest('access: an edit is stale, and its first node is silent: each node is a
     await cluster.run(idle.connect())
     for (let n = 0; n <= EDITS_KEPT; n += 1) await world.edit({ do: 'remove-users', names: ['x'] })
     const leader = leaderOf(cluster)
-    const { members } = (cluster.node(leader) as Internal).services
+    const { members } = insideOf(cluster.node(leader)) as Internal
     members.edits = new EditMemory()
     const silent = (leader + 1) % 3
     const prototype = Dispatcher.prototype as Internal

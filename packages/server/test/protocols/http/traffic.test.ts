@@ -1,6 +1,6 @@
 import type { ClusterTraffic } from '@cassiopeia/protocol'
+import { insideOf } from '../../../../../test/inside'
 import type { SimulatedCluster } from '../../../src'
-import type { NodeCalls } from '../../../src/node/node-calls'
 import { connectClient, withCluster } from '../../node/support'
 import { ask } from './http-client'
 
@@ -57,7 +57,7 @@ describe('http: traffic', () => {
 
   test('http: traffic: a member of an earlier version, or none that answers: no figures', async () => {
     await withCluster({ nodes: 3, seed: 'traffic of some' }, async (cluster) => {
-      const { services } = cluster.node(1) as unknown as { services: { nodeCalls: NodeCalls } }
+      const services = insideOf(cluster.node(1))
       const old = services.nodeCalls
       const answer = old.answerPeer.bind(old)
       jest

@@ -1,12 +1,13 @@
 import { partitionOfKey } from '@cassiopeia/placement'
 import { CassioError, type ErrorCode, ValueKind } from '@cassiopeia/protocol'
+import { insideOf } from '../../../../../test/inside'
 import type { SimulatedCluster } from '../../../src'
 import { PeerCalls } from '../../../src/base/transport/peer-calls'
 import { answerSerial } from '../../../src/services/keys/serial-call'
 import { LeaseCalls } from '../../../src/services/leases/lease-calls'
 import { failure, withCluster } from '../../node/support'
 import { RespClient } from '../../protocols/redis/resp-client'
-import { type Internal, meetingNodeIn, partsOf } from '../transactions/internals'
+import { meetingNodeIn, partsOf } from '../transactions/internals'
 import { withScene } from './home/home-scene'
 
 /** What becomes of one forwarded attempt: the caller gets this error instead of an answer. */
@@ -163,7 +164,7 @@ test.each(['CASSIO_CLOSED', 'CASSIO_PROTOCOL'] as const)(
   (code) =>
     withCluster(THREE, async (cluster) => {
       await cluster.advance(5_000)
-      const servicesOf = (node: number) => (cluster.node(node) as Internal).services
+      const servicesOf = (node: number) => insideOf(cluster.node(node))
       const node = [0, 1].find((each) => !servicesOf(each).membership.changes.authority.isLeader)!
       const end = schedule('members', [refused(code)])
       const deadlineMs = partsOf(cluster, node).time.refresh() + 2_000

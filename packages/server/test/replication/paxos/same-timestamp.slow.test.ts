@@ -11,11 +11,12 @@ import {
   WriteMode,
   writeCell,
 } from '@cassiopeia/protocol'
+import { type Internal, insideOf } from '../../../../../test/inside'
 import { deepTest } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { connectClient, withCluster } from '../../node/support'
 import { RespClient } from '../../protocols/redis/resp-client'
-import { type Internal, partsOf } from '../transactions/internals'
+import { partsOf } from '../transactions/internals'
 
 const LARGE = 'x'.repeat(20_000)
 /** Large enough for a value file. */
@@ -300,7 +301,7 @@ describe('whole stamp: node 2 is cut off', () => {
         await cutOff(cluster)
         const redis = await RespClient.dial(cluster)
         for (const node of [0, 1]) {
-          const { writes } = (cluster.node(node) as Internal).services.coordinator
+          const { writes } = (insideOf(cluster.node(node)) as Internal).coordinator
           const put = writes.put.bind(writes)
           writes.put = (...args: unknown[]) =>
             redis.ask(...command.split(' ')).then(() => put(...args))

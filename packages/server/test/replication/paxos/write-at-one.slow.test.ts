@@ -14,6 +14,7 @@ import {
   WriteMode,
   writeCell,
 } from '@cassiopeia/protocol'
+import { insideOf } from '../../../../../test/inside'
 import { byTier, deepOnly } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { readAsSerial } from '../../../src/replication/coordinator/plain-operations'
@@ -571,7 +572,7 @@ describe('write at QUORUM with a timestamp: a round has found it on node 0', () 
       const delayed = new Map<number, () => void>()
       for (const node of [0, 1, 2]) {
         const { local, serial } = partsOf(cluster, node)
-        const { coordinator } = (cluster.node(node) as Internal).services
+        const { coordinator } = insideOf(cluster.node(node))
         const write = local.write.bind(local)
         local.write = (mode: WriteMode, cell: Buffer, at: number, ...rest: Internal[]) => {
           if (isSerial(cell, at) || delayed.has(node)) return write(mode, cell, at, ...rest)

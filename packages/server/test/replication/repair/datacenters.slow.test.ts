@@ -1,8 +1,9 @@
 import { CELL_STAMP_AT, cellValue } from '@cassiopeia/protocol'
+import { insideOf } from '../../../../../test/inside'
 import type { SimulatedCluster } from '../../../src'
 import { LinkBatches } from '../../../src/replication/repair/cell-relay'
 import { connectClient, withCluster } from '../../node/support'
-import { contentsOf, insideOf, partitionOfKey } from '../streaming/contents'
+import { contentsOf, partitionOfKey } from '../streaming/contents'
 
 const datacenters = { east: 3, west: 3 }
 const node = { partitionBits: 10, hintBytesMax: 0, antiEntropy: false, repairLagMs: 1_000 }
@@ -21,8 +22,7 @@ describe('repair between datacenters', () => {
       const west = await connectClient(cluster, { name: 'west', datacenter: 'west' })
       const keys = Array.from({ length: count }, (_, i) => `key ${i}`)
       const partitions = [...new Set([...keys, 'deleted'].map(partitionOfKey))]
-      const provenMs = () =>
-        insideOf(cluster, 0).services.repair.provenMs(partitionOfKey('deleted'))
+      const provenMs = () => insideOf(cluster.node(0)).repair.provenMs(partitionOfKey('deleted'))
       await cluster.run(east.set('deleted', 1, { consistency: 'ALL' }))
       cluster.cutDatacenter('west')
       await cluster.advance(15_000)
@@ -38,15 +38,13 @@ describe('repair between datacenters', () => {
       cluster.heal()
       await cluster.advance(10_000)
       let reported = 0
-      insideOf(cluster, 4).services.repair.onRemoteCopy = (cells) => {
+      insideOf(cluster.node(4)).repair.onRemoteCopy = (cells) => {
         reported += cells.length
       }
       const [sent, fromMs] = [cluster.bytesBetween(), cluster.simulation.nowMs]
       expect((await cluster.run(east.repair({ partitions }))).verified).toBe(partitions.length)
       expect(cluster.bytesBetween() - sent).toBeLessThan(1.3 * count * bytes)
-      const booked = cluster.contactPoints.map(
-        (_, i) => insideOf(cluster, i).parts.remoteRate.bytes,
-      )
+      const booked = cluster.contactPoints.map((_, i) => insideOf(cluster.node(i)).remoteRate.bytes)
       expect(booked.reduce((a, b) => a + b)).toBeGreaterThan(count * bytes)
       const seconds = (cluster.simulation.nowMs - fromMs) / 1_000
       expect(Math.max(...booked)).toBeLessThan(rate * seconds + bytes)
@@ -62,7 +60,7 @@ describe('repair between datacenters', () => {
       const partition = partitionOfKey('lock')
       await cluster.run(client.set('lock', 'old', { ifAbsent: true }))
       await cluster.advance(1_000)
-      const { repair } = insideOf(cluster, 0).services
+      const { repair } = insideOf(cluster.node(0))
       const call = { epoch: 1_000, partition, keys: [Buffer.from('lock')] }
       const [cell] = (await cluster.run(repair.ownSide.peer.fetch(call))).cells as [Buffer]
       cell.write('new', cell.indexOf(cellValue(cell, 0).subarray(-3)))

@@ -1,3 +1,4 @@
+import { type Internal, insideOf } from '../../../../../test/inside'
 import type { RepairPeer } from '../../../src/replication/repair/repair-calls'
 import { withCluster } from '../../node/support'
 
@@ -7,7 +8,7 @@ test('repair: a cutoff lies far ahead, or the clock is wrong: the replica closes
   withCluster({ nodes: 3, seed: 1, node: { partitionBits: 10 } }, async (cluster) => {
     await cluster.advance(1_000)
     const node = cluster.node(0)
-    const peer: RepairPeer = Reflect.get(node, 'services').repair.own
+    const peer: RepairPeer = (insideOf(node) as Internal).repair.own
     const nowMs = Math.floor(cluster.machine(0).ports.clock.wallMs())
     const begin = (cutoffMs: number) =>
       cluster.run(peer.begin({ epoch: node.epoch, partitions: [0], cutoffMs }))

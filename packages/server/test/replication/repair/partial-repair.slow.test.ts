@@ -1,8 +1,8 @@
 import type { CassioClient } from '@cassiopeia/client'
 import { FeatureLevel } from '@cassiopeia/protocol'
+import { insideOf } from '../../../../../test/inside'
 import { deepTest } from '../../../../../test/tiers'
 import type { NodeOptions, SimulatedCluster } from '../../../src'
-import type { NodeParts } from '../../../src/node/node-parts'
 import { BulkWrites } from '../../../src/replication/repair/bulk-writes'
 import { connectClient, withCluster } from '../../node/support'
 import { contentsOf, partitionOfKey, storeOf } from '../streaming/contents'
@@ -49,7 +49,7 @@ function lose(cluster: SimulatedCluster, node: number, key: string): Promise<voi
 }
 
 function replicaOf(cluster: SimulatedCluster, node: number) {
-  const { local, stamper } = (cluster.node(node) as unknown as { parts: NodeParts }).parts
+  const { local, stamper } = insideOf(cluster.node(node))
   return { local, stamper, partitionBits: MANUAL.partitionBits }
 }
 

@@ -1,10 +1,11 @@
 import type { CassioClient } from '@cassiopeia/client'
 import { sleep } from '@cassiopeia/env'
 import { FeatureLevel } from '@cassiopeia/protocol'
+import { insideOf } from '../../../../../test/inside'
 import { deepOnly, deepTest } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { connectClient, withCluster } from '../../node/support'
-import { contentsOf, insideOf, partitionOfKey, storeOf } from '../streaming/contents'
+import { contentsOf, partitionOfKey, storeOf } from '../streaming/contents'
 
 /** Nothing but a salvage brings a write to a replica that has missed it. */
 const node = { partitionBits: 10, hintBytesMax: 0, antiEntropy: false, repairLagMs: 1_000 }
@@ -113,7 +114,7 @@ async function damageOnlyReplica(cluster: SimulatedCluster, datacenter: string) 
   await destroy(cluster, index, [...tombstones, ...newest])
   // As after the weekly comparison that finds such damage.
   for (const each of [index, ...others]) {
-    const { repairState } = insideOf(cluster, each).parts
+    const { repairState } = insideOf(cluster.node(each))
     for (const partition of PARTITIONS) repairState.markFullDue(partition)
   }
   await cluster.run(storeOf(cluster, index).verify())
@@ -171,7 +172,7 @@ deepTest('salvage: the voters get another leader after each step: the rebuild en
       const epoch = epochOf()
       for (let i = 0; i < 2_000 && epochOf() < epoch + step; i += 1) await cluster.advance(10)
       const leader = [0, 1, 2, 3].find(
-        (each) => insideOf(cluster, each).services.membership.changes.authority.isLeader,
+        (each) => insideOf(cluster.node(each)).membership.changes.authority.isLeader,
       )!
       await cluster.run(cluster.restart(leader))
       await cluster.advance(60_000)

@@ -1,16 +1,11 @@
 import { partitionOf } from '@cassiopeia/placement'
 import { cellKey, cellValue, isTombstone, keyHash } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
+import { insideOf } from '../../../../../test/inside'
 import type { SimulatedCluster } from '../../../src'
-import type { NodeParts } from '../../../src/node/node-parts'
-import type { NodeServices } from '../../../src/node/node-services'
-
-export function insideOf(cluster: SimulatedCluster, node: number) {
-  return cluster.node(node) as unknown as { parts: NodeParts; services: NodeServices }
-}
 
 export function storeOf(cluster: SimulatedCluster, node: number): CellStore {
-  return insideOf(cluster, node).parts.store
+  return insideOf(cluster.node(node)).store
 }
 
 /** What a node itself holds: key to value, null for a tombstone. To be awaited in `cluster.run`. */

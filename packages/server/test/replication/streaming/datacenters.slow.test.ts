@@ -1,12 +1,13 @@
 import type { CassioClient } from '@cassiopeia/client'
 import { sleep } from '@cassiopeia/env'
 import { describeScheme, type MembersRequest, type MoveReport } from '@cassiopeia/protocol'
+import { insideOf } from '../../../../../test/inside'
 import { amount, IS_EXHAUSTIVE } from '../../../../../test/seed'
 import { byTier, deepTest } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { isMoving } from '../../../src/cluster/members/move-watch'
 import { connectClient, withCluster } from '../../node/support'
-import { contentsOf, insideOf, partitionOfKey } from './contents'
+import { contentsOf, partitionOfKey } from './contents'
 
 const node = { partitionBits: 10, datacenter: 'east' }
 /** Each further replica moves all rows once more, on more nodes. */
@@ -108,7 +109,7 @@ describe('rows that move between datacenters', () => {
     const options = { ...node, replicationFactor: 1 }
     await withCluster({ nodes: 1, latencyMs: 40, seed: 2, node: options }, async (cluster) => {
       await beforeWest(cluster, 200, 10, 1)
-      const { mover } = insideOf(cluster, 1).services
+      const { mover } = insideOf(cluster.node(1))
       const { onReport } = mover
       // The leader waits for many reports, so they are held back and sent as one.
       let held: MoveReport | undefined
@@ -186,7 +187,7 @@ describe('rows that move between datacenters', () => {
       await writeWhileCut(cluster, west, 'west')
       // This round writes the old value again, with a higher stamp, and only north gets it.
       await cluster.advance(100)
-      const { serial, time } = insideOf(cluster, 0).parts
+      const { serial, time } = insideOf(cluster.node(0))
       const idle = () => ({ result: null })
       await cluster.run(() => serial.run(Buffer.from('west 0'), idle, time.refresh() + 1_000))
       await cluster.advance(1_000)
@@ -206,7 +207,7 @@ describe('rows that move between datacenters', () => {
 
 /** Lets a node's store report ten partitions as damaged, each until it is dropped. */
 function pretendDamage(cluster: SimulatedCluster, index: number, first: number): Set<number> {
-  const { store, damage } = insideOf(cluster, index).parts
+  const { store, damage } = insideOf(cluster.node(index))
   const damaged = new Set(Array.from({ length: 10 }, (_, i) => first + i))
   const [digestPage, drop] = [store.digestPage.bind(store), store.drop.bind(store)]
   store.damagedPartitions = async () => [...damaged]

@@ -1,5 +1,7 @@
 /** Two of four replicas are removed, and Paxos rounds go on while their partitions move. */
+
 import { CELL_STAMP_AT, ConsistencyLevel, STAMP_BYTES } from '@cassiopeia/protocol'
+import { insideOf } from '../../../../../test/inside'
 import { deepTest } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { Membership } from '../../../src/cluster/topology/membership'
@@ -63,7 +65,7 @@ function removalOf({ contactPoints }: SimulatedCluster): { remove: string[] } {
 }
 
 function isVoter(cluster: SimulatedCluster, node: number): boolean {
-  const { membership, context } = cluster.node(node) as Internal
+  const { membership, context } = insideOf(cluster.node(node)) as Internal
   const { map, ownIndex } = context.view
   return membership.changes.authority.voters.includes(map.seats[ownIndex])
 }
@@ -124,7 +126,7 @@ deepTest('half removed: they still serve a member with an old map: its round is 
 
     cluster.partition([REMOVED, STAYING])
     await cluster.advance(6_000)
-    const { membership } = cluster.node(late) as Internal
+    const { membership } = insideOf(cluster.node(late)) as Internal
     const { onMap } = Membership.prototype
     jest.spyOn(Membership.prototype, 'onMap').mockImplementation(function (this: Membership, map) {
       if (this !== membership) onMap.call(this, map)

@@ -1,9 +1,9 @@
 import type { ClusterMap, MoveReport, ReplicaRow } from '@cassiopeia/protocol'
+import { insideOf } from '../../../../../test/inside'
 import type { SimulatedCluster } from '../../../src'
 import { VoterRecovery } from '../../../src/cluster/members/recovery'
 import { GoalRows } from '../../../src/cluster/topology/goal-rows'
 import { allRows, applyChange } from '../../../src/cluster/topology/map-change'
-import type { Membership } from '../../../src/cluster/topology/membership'
 
 type Change = (row: ReplicaRow, partition: number) => ReplicaRow | undefined
 
@@ -129,7 +129,7 @@ export class ManualRebalancer {
       .filter((index) => this.cluster.isRunning(index))
       .map((index) => {
         const node = this.cluster.node(index)
-        const { view } = (node as unknown as { membership: Membership }).membership
+        const { view } = insideOf(node).membership
         return { node, map: view!.map }
       })
   }

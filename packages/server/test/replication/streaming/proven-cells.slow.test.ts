@@ -1,7 +1,8 @@
+import { insideOf } from '../../../../../test/inside'
 import type { SimulatedCluster } from '../../../src'
 import { LocalRepairPeer } from '../../../src/replication/repair/local-repair-peer'
 import { connectClient, withCluster } from '../../node/support'
-import { contentsOf, insideOf, partitionOfKey, storeOf } from './contents'
+import { contentsOf, partitionOfKey, storeOf } from './contents'
 import { ManualRebalancer } from './manual-rebalancer'
 
 const [LEAVER, JOINER] = [0, 3]
@@ -40,7 +41,7 @@ test('moving: the copy is complete: proven cells are not read again', () =>
     await finish()
     expect(list).not.toHaveBeenCalled()
     expect(new Set(page.mock.calls.map(([{ scope }]) => scope))).toEqual(new Set(['partial']))
-    const { state } = insideOf(cluster, JOINER).services.repair
+    const { state } = insideOf(cluster.node(JOINER)).repair
     expect(partitions.filter((partition) => state.cutoffs.provenOf(partition) > 0)).toEqual([])
   }))
 
@@ -61,6 +62,6 @@ test('moving: holders doubt their proven cells: even values that expire soon are
     const { partitions, finish } = await copyProven(cluster, { ttlMs: 600_000 })
     await cluster.advance(3_000)
     await cluster.run(storeOf(cluster, JOINER).drop(partitions))
-    for (const holder of [0, 1, 2]) insideOf(cluster, holder).services.repair.state.doubtProofs()
+    for (const holder of [0, 1, 2]) insideOf(cluster.node(holder)).repair.state.doubtProofs()
     await finish()
   }))

@@ -1,10 +1,10 @@
+import { type Internal, insideOf } from '../../../../../test/inside'
 import type { SimulatedCluster } from '../../../src'
 
-/** Whatever a node is made of: for tests that stop it in the middle of something. */
-export type Internal = ReturnType<typeof JSON.parse>
+export type { Internal }
 
 export function partsOf(cluster: { node(index: number): unknown }, node: number): Internal {
-  return (cluster.node(node) as Internal).parts
+  return insideOf(cluster.node(node) as Internal)
 }
 
 /** Returns the node to which the others forward the changes of contended keys of keyspace 0. */

@@ -14,6 +14,7 @@ import {
 } from '@cassiopeia/cql'
 import { type CassioError, ConsistencyLevel, cellKey, isTombstone } from '@cassiopeia/protocol'
 import { Visit } from '@cassiopeia/storage'
+import { insideOf } from '../../../../../test/inside'
 import { testSeeds } from '../../../../../test/seed'
 import { byTier, deepTest } from '../../../../../test/tiers'
 import { CassandraModel, type ModelPartition } from '../../../../cql/test/cassandra-model'
@@ -59,8 +60,7 @@ class World {
   }
 
   service(index: number): TableService {
-    // biome-ignore lint/complexity/useLiteralKeys: the field is private
-    return this.cluster.node(index)['services'].tables.load()
+    return insideOf(this.cluster.node(index)).tables.load()
   }
 
   store(index: number): RowStore {

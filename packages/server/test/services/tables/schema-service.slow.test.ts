@@ -16,10 +16,10 @@ import {
   KEYSPACES_MAX,
   Permissions,
 } from '@cassiopeia/protocol'
+import { insideOf } from '../../../../../test/inside'
 import { byTier, deepTest } from '../../../../../test/tiers'
 import { startCluster } from '../../../src'
 import { afterLostVoters, applyChange } from '../../../src/cluster/topology/map-change'
-import type { NodeServices } from '../../../src/node/node-services'
 import { decideEdit, type EditAttempt } from '../../../src/services/tables/schema/decide-edit'
 import { SCHEMA_EDITS_KEPT } from '../../../src/services/tables/schema/edit-log'
 import {
@@ -40,8 +40,7 @@ const replicasOf = (schema: Schema, name: string) =>
 async function startWorld(options: Omit<SimulatedClusterOptions, 'simulated'>) {
   const node = { partitionBits: 10, ...options.node }
   const cluster = await startCluster({ simulated: true, ...options, node })
-  const tables = (index: number) =>
-    (cluster.node(index) as unknown as { services: NodeServices }).services.tables
+  const tables = (index: number) => insideOf(cluster.node(index)).tables
   const warnings: string[] = []
   const begin = (text: string, index = 0) => {
     const { schema, parts } = tables(index).load()

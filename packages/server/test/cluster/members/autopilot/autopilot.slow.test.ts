@@ -1,8 +1,8 @@
 import type { NodeStatus } from '@cassiopeia/protocol'
+import { insideOf } from '../../../../../../test/inside'
 import { deepTest } from '../../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../../src'
 import { isMoving } from '../../../../src/cluster/members/move-watch'
-import type { Membership } from '../../../../src/cluster/topology/membership'
 import { connectClient, failure, withCluster } from '../../../node/support'
 
 const MINUTE_MS = 60_000
@@ -79,8 +79,7 @@ test('autopilot: a change is proposed: the audit log has it already', () =>
     async (cluster) => {
       await cluster.run(cluster.startNewcomer(ADD))
       cluster.machine(0).disk.faults.slowFactor = 50
-      const { authority } = (cluster.node(0) as unknown as { membership: Membership }).membership
-        .changes
+      const { authority } = insideOf(cluster.node(0)).membership.changes
       const { propose } = authority
       let lines: string[] | undefined
       authority.propose = (change) => {

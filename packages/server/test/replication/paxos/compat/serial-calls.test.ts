@@ -1,4 +1,5 @@
 import { CELL_STAMP_AT, cellValue, STAMP_BYTES } from '@cassiopeia/protocol'
+import { insideOf } from '../../../../../../test/inside'
 import { withCluster } from '../../../node/support'
 import { RespClient } from '../../../protocols/redis/resp-client'
 import { type Internal, partsOf } from '../../transactions/internals'
@@ -12,7 +13,7 @@ test('calls of an earlier release: a difference is declined, and a known cell is
     const place = { epoch: node.epoch, partition: partsOf(cluster, 0).serial.partitionOf(key), key }
     const ask = (method: string, fields: object): Promise<Internal> =>
       cluster.run(() =>
-        node.services.nodeCalls.answerPeer('peer', method, fields, node.nowMs() + 1_000),
+        insideOf(node).nodeCalls.answerPeer('peer', method, fields, node.nowMs() + 1_000),
       )
     const { cell } = await ask('serial-look', place)
     expect(`${cellValue(cell, 0)}`).toBe('value')

@@ -1,4 +1,5 @@
 import { CassioError, FeatureLevel } from '@cassiopeia/protocol'
+import { insideOf } from '../../../../../../test/inside'
 import type { SimulatedCluster } from '../../../../src'
 import { BaseCells } from '../../../../src/replication/paxos/acceptor/base-cells'
 import { Step, StepKind } from '../../../../src/replication/paxos/steps/step'
@@ -30,7 +31,7 @@ const replicaOf = (cluster: SimulatedCluster, node: number): Internal =>
 
 function sentBytes(cluster: SimulatedCluster): number {
   return [0, 1, 2]
-    .flatMap((i) => [...(cluster.node(i) as Internal).parts.peerTraffic.byNode.values()])
+    .flatMap((i) => [...(insideOf(cluster.node(i)) as Internal).peerTraffic.byNode.values()])
     .reduce((sum, each) => sum + each.sentBytes, 0)
 }
 
