@@ -11,6 +11,7 @@ import {
   type StoredValue,
   stampText,
   writeLatin1,
+  writeVarint,
 } from '@cassiopeia/protocol'
 import { ChangeList, changeBytes, type ElementChange } from './change-list'
 import { Generation } from './generation'
@@ -176,13 +177,6 @@ function writeChange(out: Buffer, from: number, { name, value }: ElementChange):
   writeLatin1(out, nameAt, name)
   if (value !== undefined) out.set(value, nameAt + name.length)
   return nameAt + name.length + (value?.length ?? 0)
-}
-
-function writeVarint(out: Buffer, from: number, number: number): number {
-  let [at, rest] = [from, number]
-  for (; rest > 0x7f; rest >>>= 7) out[at++] = 0x80 | (rest & 0x7f)
-  out[at] = rest
-  return at + 1
 }
 
 function decodeChanges(stored: Buffer, from: number): ChangeList {

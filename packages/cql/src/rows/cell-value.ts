@@ -5,6 +5,7 @@ import {
   setCellSize,
   TRIMMED_VERSION,
   writeUint32,
+  writeVarint,
 } from '@cassiopeia/protocol'
 import { BufferView, readLong, writeLong } from '../common/bytes'
 import { CqlError, CqlErrorCode } from '../common/errors'
@@ -126,7 +127,7 @@ export function writeContent(target: Buffer, from: number, content: CellContent)
   target[from + 1] = (content.isSwept ? SWEPT_FLAG : 0) | (clustering ? HAS_CLUSTERING : 0)
   let at = writeLong(target, from + TIMESTAMP_AT, content.timestamp)
   if (clustering !== undefined) {
-    at = writeCount(target, at, clustering.length)
+    at = writeVarint(target, at, clustering.length)
     for (const value of clustering) at = writeBytes(target, at, value.length, value)
   }
   for (let i = 0; i < entries.length; i += 1) {
@@ -137,7 +138,7 @@ export function writeContent(target: Buffer, from: number, content: CellContent)
       at = writeExpiry(target, at, entry.expiry)
       continue
     }
-    at = writeCount(target, at, entry.column)
+    at = writeVarint(target, at, entry.column)
     if (entry.kind === 'clear') {
       target[at++] = entry.isReplaced ? 0 : 1
       continue
@@ -292,16 +293,8 @@ function countBytes(count: number): number {
   return count < 0x80 ? 1 : Math.ceil((32 - Math.clz32(count)) / 7)
 }
 
-function writeCount(target: Buffer, from: number, count: number): number {
-  let at = from
-  let rest = count
-  for (; rest >= 0x80; rest >>>= 7) target[at++] = rest | 0x80
-  target[at] = rest
-  return at + 1
-}
-
 function writeBytes(target: Buffer, from: number, count: number, bytes: Buffer): number {
-  const at = writeCount(target, from, count)
+  const at = writeVarint(target, from, count)
   copyBytes(bytes, 0, bytes.length, target, at)
   return at + bytes.length
 }

@@ -91,3 +91,15 @@ export function copyOf(source: Buffer, from: number, to: number): Buffer {
   else copyBytes(source, from, to, copy, 0)
   return copy
 }
+
+/**
+ * Writes an unsigned 32-bit number as a varint (LEB128), which has seven bits in each byte.
+ * @returns the offset after it.
+ */
+export function writeVarint(target: Buffer, from: number, number: number): number {
+  let at = from
+  let rest = number
+  for (; rest >= 0x80; rest >>>= 7) target[at++] = rest | 0x80
+  target[at] = rest
+  return at + 1
+}
