@@ -75,7 +75,7 @@ const SERVER_LAYERS = {
     'health',
   ],
   replication: [
-    ...['replica', 'hints', 'tails', 'repair', 'headers'],
+    ...['whole', 'replica', 'hints', 'whole/tails', 'repair', 'headers'],
     ...within('paxos', ['operations', 'common', 'steps', 'proposer', 'home', 'acceptor']),
     ...['transactions', 'coordinator', 'coordinator/scans', 'streaming', 'watch'],
   ],

@@ -5,7 +5,7 @@ import { HintWriter } from '../../../packages/server/src/replication/hints/hint-
 import { StagedTail } from '../../../packages/server/src/replication/repair/staged-tail'
 import { TailStreams } from '../../../packages/server/src/replication/repair/tail-streams'
 import { LocalReplica } from '../../../packages/server/src/replication/replica/local-replica'
-import { TailReader } from '../../../packages/server/src/replication/tails/tail-reader'
+import { TailReader } from '../../../packages/server/src/replication/whole/tails/tail-reader'
 import { CellWriter } from '../../../packages/server/src/services/tables/rows/cell-writer'
 import { FilteredSlices } from '../../../packages/server/src/services/tables/rows/filtered-slices'
 import { Scanner } from '../../../packages/storage/src/engine/scan/scanner'

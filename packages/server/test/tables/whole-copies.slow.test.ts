@@ -1,4 +1,4 @@
-/** Hints, read repair, repair and moves keep batches whole: `replica/whole-rule.ts`. */
+/** Hints, read repair, repair and moves keep batches whole: `whole/whole-rule.ts`. */
 
 import { CqlLevel } from '@cassiopeia/cql'
 import { cellKey, ReplicaOutcome } from '@cassiopeia/protocol'
@@ -11,10 +11,10 @@ import { SliceCore } from '../../src/replication/coordinator/slice-core'
 import { LocalRepairPeer } from '../../src/replication/repair/local-repair-peer'
 import { StagedTail } from '../../src/replication/repair/staged-tail'
 import { LocalReplica } from '../../src/replication/replica/local-replica'
-import { isStatementCell, SMALL_TAIL_BYTES } from '../../src/replication/replica/whole-rule'
 import { Refill } from '../../src/replication/streaming/refill'
-import { TailReader } from '../../src/replication/tails/tail-reader'
-import { TailSource } from '../../src/replication/tails/tail-source'
+import { TailReader } from '../../src/replication/whole/tails/tail-reader'
+import { TailSource } from '../../src/replication/whole/tails/tail-source'
+import { isStatementCell, SMALL_TAIL_BYTES } from '../../src/replication/whole/whole-rule'
 import { KEYSPACE, type TableOptions, type TableWorld, withTables } from './cluster'
 
 const schema = ['CREATE TABLE t (p int, c int, n int, pad blob, PRIMARY KEY (p, c))']

@@ -18,7 +18,8 @@ import { firstPartOf, sliceBytes } from '../replica/slice-format'
 import { readSlice, type SliceSink, sliceLimitsOf } from '../replica/slice-reader'
 import { placeCells, storeMutation } from '../replica/store-mutation'
 import { SourceFailure } from '../replica/streams'
-import { isStatementCell, statementEntries } from '../replica/whole-rule'
+import { StatementRepairs } from '../whole/tails/statement-repairs'
+import { isStatementCell, statementEntries } from '../whole/whole-rule'
 import { needsNext, unconfirmed } from './confirm-next'
 import { type Coordination, replicaCause, shortfall } from './coordination'
 import type { SliceOperation } from './operation'
@@ -35,7 +36,6 @@ import {
   slowestAsked,
 } from './read-replicas'
 import { SliceCore } from './slice-core'
-import { StatementRepairs } from './statement-repairs'
 
 /**
  * Serves slices: reads of several keys and short ranges of one partition. `SliceCore` makes the

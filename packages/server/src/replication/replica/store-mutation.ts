@@ -15,11 +15,11 @@ import {
 } from '@cassiopeia/protocol'
 import type { CellStore, WriteSink } from '@cassiopeia/storage'
 import type { Stamper } from '../../base/clock/stamper'
+import { isStatementCell } from '../whole/whole-rule'
 import type { LocalReplica, PlacedCell } from './local-replica'
 import { readRefusal, writeRefusal } from './outcomes'
 import { covers, readCell } from './read-cell'
 import { CutoffVerdict } from './repair-cutoffs'
-import { isStatementCell } from './whole-rule'
 
 export interface MutationStore {
   readonly store: Pick<CellStore, 'group' | 'read' | 'isPending' | 'settled'>

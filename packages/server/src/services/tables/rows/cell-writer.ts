@@ -30,7 +30,7 @@ import {
 import type { Stamper } from '../../../base/clock/stamper'
 import { quorumOf } from '../../../cluster/topology/cluster-view'
 import { BATCH_BYTES_MAX } from '../../../replication/replica/slice'
-import { momentOf } from '../../../replication/replica/whole-rule'
+import { momentOf } from '../../../replication/whole/whole-rule'
 import type { NodeContext } from '../../keys/node-context'
 
 /** A timestamp is recent within this distance from the stamp time, or half of `clockAheadMaxMs`. */

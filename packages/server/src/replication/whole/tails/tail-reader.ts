@@ -8,9 +8,9 @@ import {
   WHOLE_BYTES_MAX,
 } from '@cassiopeia/protocol'
 import { type CellStore, Visit } from '@cassiopeia/storage'
-import type { LocalReplica } from '../replica/local-replica'
-import { uncovered } from '../replica/read-cell'
-import { isStatementCell, momentOf, SMALL_TAIL_BYTES, tailRange } from '../replica/whole-rule'
+import type { LocalReplica } from '../../replica/local-replica'
+import { uncovered } from '../../replica/read-cell'
+import { isStatementCell, momentOf, SMALL_TAIL_BYTES, tailRange } from '../whole-rule'
 
 /** A search ends after this many cells, older ones included, because a read may wait for it. */
 const SEARCHED_CELLS_MAX = 250_000
@@ -29,7 +29,7 @@ export interface TailReaderParts {
   readonly monotonicMs: () => number
 }
 
-/** Reads the tails of CQL partitions from this node's store: see `replica/whole-rule.ts`. */
+/** Reads the tails of CQL partitions from this node's store: see `whole/whole-rule.ts`. */
 export class TailReader {
   /** Until when each CQL partition is not searched, by its prefix. */
   private readonly oversized = new BoundedMap<number>({ entriesMax: OVERSIZED_PARTITIONS_MAX })

@@ -10,7 +10,7 @@ import {
   shareCqlPartition,
 } from '@cassiopeia/protocol'
 import { entryKey } from '@cassiopeia/storage'
-import { fieldsOf, PeerInterface } from '../../cluster/topology/peer-interface'
+import { fieldsOf, PeerInterface } from '../../../cluster/topology/peer-interface'
 
 /** The source or the target of a stream: see `tail-streams.ts`. Failed calls throw CassioError. */
 export interface TailPeer {

@@ -10,8 +10,8 @@ import {
   WHOLE_BYTES_MAX,
   WriteMode,
 } from '@cassiopeia/protocol'
-import { uncovered } from '../replica/read-cell'
-import { isStatementCell, SMALL_TAIL_BYTES } from '../replica/whole-rule'
+import { uncovered } from '../../replica/read-cell'
+import { isStatementCell, SMALL_TAIL_BYTES } from '../whole-rule'
 
 /** A write in flight gets this much time to arrive before a long search, which may cost more. */
 const ARRIVAL_MS = 5
@@ -39,7 +39,7 @@ export interface StatementRepair {
 
 /**
  * Read repair for the cells of CQL statements. A slice may have seen only a part of a statement, so
- * its cells cannot simply be written back (`replica/whole-rule.ts`):
+ * its cells cannot simply be written back (`whole/whole-rule.ts`):
  *
  * 1. Ask whether the replica has the cells by now. Most differences are writes in flight. So reads
  *    of a busy CQL partition usually end here, however wide it is.

@@ -10,7 +10,7 @@ import {
   stampMs,
 } from '@cassiopeia/protocol'
 import { type CellStore, type StoreView, Visit } from '@cassiopeia/storage'
-import { momentOf, tailRange } from '../replica/whole-rule'
+import { momentOf, tailRange } from '../whole-rule'
 
 /** The most open snapshots. Each may keep memtables in memory that have been flushed since. */
 const SNAPSHOTS_MAX = 4
