@@ -9,7 +9,7 @@ const { mkdtempSync, readFileSync, rmSync, writeFileSync } = require('node:fs')
 const { tmpdir } = require('node:os')
 const { join } = require('node:path')
 
-const FOLDER = join(__dirname, '../packages/server/src/services/tables/indexes/vectors')
+const FOLDER = join(__dirname, '../packages/tables/src/indexes/vectors')
 const SOURCE = join(FOLDER, 'kernel.wat')
 const TARGET = join(FOLDER, 'kernel-binary.ts')
 

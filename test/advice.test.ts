@@ -7,9 +7,10 @@ import { join } from 'node:path'
 import { patternOf, readDisasters } from './advice/heed'
 
 const ROOT = join(__dirname, '..')
+const PACKAGES = ['kv', 'redis', 'tables', 'server', 'cli']
 /** The code that starts a node, or finds problems. */
 const ADVISING_PATH =
-  /^packages\/(server\/src\/(node|cluster\/(health|topology|members\/recovery))|cli\/src\/lanes)\b/
+  /^packages\/(kv\/src\/(node|cluster\/(health|topology|members\/recovery))|cli\/src\/lanes)\b/
 const ADVISING_CODE = /\bFinding\b|readonly advice: string|^(export )?const (CLOCK_)?ADVICE\b/m
 /** Messages begin in lower case, and advice with a capital. These words begin a mere statement. */
 const STATEMENT =
@@ -19,9 +20,9 @@ const IN_MESSAGE = /[:;,] (?:or )?((?:give|move|restart|run|start|stop|type|upgr
 
 /** Advice that no test follows, by file or by sentence, with the reason. */
 const EXEMPT: Readonly<Record<string, string>> = {
-  'packages/server/src/node/pass-time.ts': 'It refuses requests.',
-  'packages/server/src/cluster/topology/feature-gate.ts': 'It refuses requests.',
-  'packages/server/src/cluster/topology/map-format.ts': 'It needs a release without users.',
+  'packages/kv/src/node/pass-time.ts': 'It refuses requests.',
+  'packages/kv/src/cluster/topology/feature-gate.ts': 'It refuses requests.',
+  'packages/kv/src/cluster/topology/map-format.ts': 'It needs a release without users.',
   'upgrade it': 'It needs a release without changes of members.',
   'Lower that first, by the version before: cassio members --rf …': 'It needs that version.',
   'Use --cores 1 or --cores auto.': 'It needs another system than Linux.',
@@ -56,7 +57,7 @@ function adviceIn(source: string): string[] {
     .flatMap((text) => (STATEMENT.test(text) ? (IN_MESSAGE.exec(text)?.[1] ?? []) : text))
 }
 
-const tests = ['test', 'packages/server/test', 'packages/cli/test']
+const tests = ['test', ...PACKAGES.map((name) => `packages/${name}/test`)]
   .flatMap(filesIn)
   .filter((path) => path.endsWith('.test.ts'))
   .map(read)
@@ -69,11 +70,13 @@ function quotedBy(name: string): string[] {
 }
 
 test('advice: of starts and problems: a test follows each sentence', () => {
-  const found = ['packages/server/src', 'packages/cli/src'].flatMap(filesIn).flatMap((path) => {
-    const source = read(path)
-    if (!ADVISING_PATH.test(path) && !ADVISING_CODE.test(source)) return []
-    return adviceIn(source).map((text) => ({ path, text }))
-  })
+  const found = PACKAGES.map((name) => `packages/${name}/src`)
+    .flatMap(filesIn)
+    .flatMap((path) => {
+      const source = read(path)
+      if (!ADVISING_PATH.test(path) && !ADVISING_CODE.test(source)) return []
+      return adviceIn(source).map((text) => ({ path, text }))
+    })
   const sentences = [...new Set(found.map(({ text }) => text))]
   // A quote counts for one sentence at most, or it could cover a new one.
   const followed = quotedBy('heed').flatMap((quote) => {

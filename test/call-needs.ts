@@ -1,6 +1,6 @@
 import { CONTROL_METHODS } from '@cassiopeia/protocol'
 import { startCluster } from '@cassiopeia/server'
-import type { CallTable } from '../packages/server/src/services/keys/call-table'
+import type { CallTable } from '../packages/kv/src/services/keys/call-table'
 
 /** Returns the table of calls that a node has built at its start. */
 export async function callTable(): Promise<CallTable> {

@@ -1,7 +1,7 @@
+import type { Node } from '../packages/kv/src/node/node'
+import type { NodeParts } from '../packages/kv/src/node/node-parts'
+import type { NodeServices } from '../packages/kv/src/node/node-services'
 import type { connectLayers } from '../packages/server/src/layers/all-layers'
-import type { Node } from '../packages/server/src/node/node'
-import type { NodeParts } from '../packages/server/src/node/node-parts'
-import type { NodeServices } from '../packages/server/src/node/node-services'
 
 type AllLayers = ReturnType<typeof connectLayers>
 type LayerServices = { readonly [Name in keyof AllLayers]: AllLayers[Name]['service'] }

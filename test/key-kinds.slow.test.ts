@@ -17,10 +17,10 @@ import {
 import { exportPoint, FORMAT, runExport } from '@cassiopeia/transfer'
 import { SECRET, Site } from '../packages/backup/test/restore/world'
 import { systemPrefixesBelow } from '../packages/console/src/system-prefixes'
+import { unstampedCell } from '../packages/kv/test/replication/coordinator/partition-cells'
 import { sampleKey } from '../packages/protocol/test/cells/sample-key'
+import { RespClient } from '../packages/redis/test/resp-client'
 import { ask } from '../packages/server/test/protocols/http/http-client'
-import { RespClient } from '../packages/server/test/protocols/redis/resp-client'
-import { unstampedCell } from '../packages/server/test/replication/coordinator/partition-cells'
 
 /** Tries one key of each row of `KEY_KINDS` against each feature, and compares with the row. */
 

@@ -1,8 +1,8 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { ROUTE_NEEDS } from '../packages/server/src/cluster/access/needs/http'
-import { REDIS_NEEDS } from '../packages/server/src/cluster/access/needs/redis'
-import { VERB_NEEDS } from '../packages/server/src/cluster/access/needs/verbs'
+import { ROUTE_NEEDS } from '../packages/kv/src/cluster/access/needs/http'
+import { REDIS_NEEDS } from '../packages/kv/src/cluster/access/needs/redis'
+import { VERB_NEEDS } from '../packages/kv/src/cluster/access/needs/verbs'
 import { callNeeds } from './call-needs'
 
 const PAGE = join(__dirname, '..', 'docs/reference/permissions.md')

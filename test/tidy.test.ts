@@ -21,19 +21,23 @@ const IMPORTS: Readonly<Record<string, readonly string[]>> = {
   sql: ['env', 'mirror', 'protocol'],
   storage: ['env', 'protocol'],
   lua: ['env', 'protocol'],
+  kv: ['collections', 'env', 'placement', 'protocol', 'raft', 'storage'],
+  redis: ['collections', 'env', 'kv', 'lua', 'placement', 'protocol', 'storage'],
+  tables: ['cql', 'env', 'kv', 'placement', 'protocol', 'storage'],
   server: [
     'bucket',
     'collections',
     'cql',
     'env',
     'files',
-    'lua',
+    'kv',
     'mirror',
     'placement',
     'protocol',
-    'raft',
+    'redis',
     'sql',
     'storage',
+    'tables',
   ],
   client: ['env', 'files', 'mirror', 'placement', 'protocol', 'sql'],
   agent: ['client', 'env', 'mirror', 'protocol'],
@@ -63,71 +67,56 @@ const within = (folder: string, parts: readonly string[]): string[] => [
   folder,
 ]
 
-/**
- * The layers of packages/server/src from the bottom, each with its folders. A folder imports only
- * from those before it.
- */
-const SERVER_LAYERS = {
-  base: ['common', 'telemetry', 'transport', 'clock'],
-  cluster: [
-    ...['topology', 'gossip', 'access/needs', 'access'],
-    ...within('members', ['rebalance', 'backups', 'plan', 'autopilot']),
-    'health',
-  ],
-  replication: [
-    ...['whole', 'replica', 'hints', 'whole/tails', 'repair', 'headers'],
-    ...within('paxos', ['operations', 'common', 'steps', 'proposer', 'home', 'acceptor']),
-    ...['transactions', 'coordinator', 'coordinator/scans', 'streaming', 'watch'],
-  ],
-  services: [
-    'reports',
-    'diagnostics',
-    'traces',
-    'keys',
-    'mirrors',
-    'keyspaces',
-    'collections',
-    'files',
-    'bucket',
-    'leases',
-    'compat',
-    'cuts',
-    'sql/thread',
-    'sql',
-    ...within('tables', [
-      'schema',
-      'rows',
-      'conditions',
-      'restore',
-      'sizes',
-      'sweep',
-      'indexes',
-      'indexes/vectors',
+const under = (folder: string, parts: readonly string[]): string[] =>
+  parts.map((part) => `${folder}/${part}`)
+
+/** The folders of a node's packages from the bottom. A folder imports only from those before it. */
+const FOLDERS: Readonly<Record<string, readonly string[]>> = {
+  kv: [
+    ...under('base', ['common', 'telemetry', 'transport', 'clock']),
+    ...under('cluster', [
+      ...['topology', 'gossip', 'access/needs', 'access'],
+      ...within('members', ['rebalance', 'backups', 'plan', 'autopilot']),
+      'health',
     ]),
+    ...under('replication', [
+      ...['whole', 'replica', 'hints', 'whole/tails', 'repair', 'headers'],
+      ...within('paxos', ['operations', 'common', 'steps', 'proposer', 'home', 'acceptor']),
+      ...['transactions', 'coordinator', 'coordinator/scans', 'streaming', 'watch'],
+    ]),
+    ...under('services', ['reports', 'diagnostics', 'traces', 'keys', 'keyspaces', 'collections']),
+    'protocols/native',
+    'node',
   ],
-  protocols: [
-    'native',
-    ...['redis/protocol', 'redis/arguments', 'redis/pubsub'],
-    'redis',
-    ...within('redis/commands', [
+  redis: [
+    ...['protocol', 'arguments', 'pubsub', 'watching', '.'],
+    ...within('commands', [
       ...['common', 'lists', 'sorted-sets', 'strings', 'server', 'connection', 'keys'],
       ...['blocking', 'sets', 'streams', 'scripting', 'acl'],
     ]),
+    'layers',
+  ],
+  tables: [
+    ...['schema', 'rows', 'conditions', 'restore', 'sizes', 'sweep', 'indexes', 'indexes/vectors'],
+    '.',
     ...within('cql', ['system']),
-    ...['http/exchange', 'http/routes', 'http/files', 'http'],
+    'layers',
+  ],
+  server: [
+    ...under('services', [
+      'mirrors',
+      'files',
+      'bucket',
+      'leases',
+      'compat',
+      'cuts',
+      'sql/thread',
+      'sql',
+    ]),
+    ...within('protocols/http', ['exchange', 'routes', 'files']),
+    ...['layers', 'testing', 'compat'],
   ],
 }
-
-const SERVER_FOLDERS = [
-  ...Object.entries(SERVER_LAYERS).flatMap(([layer, folders]) =>
-    folders.map((folder) => `${layer}/${folder}`),
-  ),
-  'node',
-  'layers',
-  'testing',
-  'compat',
-  '.',
-]
 
 /** Files that decide and must stay pure; a folder stands for all of its files. */
 const PURE = [
@@ -151,9 +140,9 @@ const PURE = [
   'packages/agent/src/render/quote.ts',
   'packages/agent/src/render/rollout.ts',
   'packages/agent/src/render/verdict.ts',
-  'packages/server/src/cluster/access/edit-access.ts',
-  'packages/server/src/cluster/access/needs',
-  'packages/server/src/cluster/access/parse-edit.ts',
+  'packages/kv/src/cluster/access/edit-access.ts',
+  'packages/kv/src/cluster/access/needs',
+  'packages/kv/src/cluster/access/parse-edit.ts',
   'packages/cli/src/scaler/next-step.ts',
   'packages/cli/src/settings/parse-settings.ts',
   'packages/transfer/src/common/key-set.ts',
@@ -216,41 +205,41 @@ const PURE = [
   'packages/server/src/protocols/http/open-api.ts',
   'packages/server/src/protocols/http/exchange/parameters.ts',
   'packages/server/src/protocols/http/exchange/problem.ts',
-  'packages/server/src/protocols/redis/client-state.ts',
-  'packages/server/src/protocols/redis/arguments/command-arguments.ts',
-  'packages/server/src/protocols/redis/protocol/reply-errors.ts',
-  'packages/server/src/protocols/redis/arguments/expiry-time.ts',
-  'packages/server/src/protocols/redis/arguments/glob.ts',
-  'packages/server/src/protocols/redis/protocol/inline-request.ts',
-  'packages/server/src/protocols/redis/protocol/reply-order.ts',
-  'packages/server/src/protocols/redis/protocol/request-reader.ts',
-  'packages/server/src/protocols/redis/arguments/set-options.ts',
-  'packages/server/src/protocols/redis/commands/common/unsupported.ts',
-  'packages/server/src/replication/hints/hint-format.ts',
-  'packages/server/src/replication/hints/gathered-batch.ts',
-  'packages/server/src/replication/streaming/comparison-set.ts',
-  'packages/server/src/replication/streaming/moving-partitions.ts',
-  'packages/server/src/replication/replica/repair-cutoffs.ts',
-  'packages/server/src/replication/repair/entries.ts',
-  'packages/server/src/replication/coordinator/write-core.ts',
-  'packages/server/src/replication/coordinator/read-core.ts',
-  'packages/server/src/replication/coordinator/contention.ts',
-  'packages/server/src/base/clock/hybrid-clock.ts',
-  'packages/server/src/base/clock/stamp-time.ts',
-  'packages/server/src/replication/coordinator/deadline-wheel.ts',
-  'packages/server/src/base/clock/clock-watch.ts',
-  'packages/server/src/cluster/gossip/gossip-core.ts',
-  'packages/server/src/cluster/gossip/phi-accrual.ts',
-  'packages/server/src/cluster/gossip/endpoint-state.ts',
-  'packages/server/src/cluster/topology/founding-core.ts',
-  'packages/server/src/cluster/topology/feature-level-core.ts',
-  'packages/server/src/base/transport/protocol-of.ts',
-  'packages/server/src/replication/watch/change-votes.ts',
-  'packages/server/src/replication/watch/feed-scope.ts',
-  'packages/server/src/replication/watch/filter.ts',
-  'packages/server/src/replication/watch/freshness.ts',
-  'packages/server/src/replication/watch/cursor.ts',
-  'packages/server/src/replication/watch/recorder.ts',
+  'packages/redis/src/client-state.ts',
+  'packages/redis/src/arguments/command-arguments.ts',
+  'packages/redis/src/protocol/reply-errors.ts',
+  'packages/redis/src/arguments/expiry-time.ts',
+  'packages/redis/src/arguments/glob.ts',
+  'packages/redis/src/protocol/inline-request.ts',
+  'packages/redis/src/protocol/reply-order.ts',
+  'packages/redis/src/protocol/request-reader.ts',
+  'packages/redis/src/arguments/set-options.ts',
+  'packages/redis/src/commands/common/unsupported.ts',
+  'packages/kv/src/replication/hints/hint-format.ts',
+  'packages/kv/src/replication/hints/gathered-batch.ts',
+  'packages/kv/src/replication/streaming/comparison-set.ts',
+  'packages/kv/src/replication/streaming/moving-partitions.ts',
+  'packages/kv/src/replication/replica/repair-cutoffs.ts',
+  'packages/kv/src/replication/repair/entries.ts',
+  'packages/kv/src/replication/coordinator/write-core.ts',
+  'packages/kv/src/replication/coordinator/read-core.ts',
+  'packages/kv/src/replication/coordinator/contention.ts',
+  'packages/kv/src/base/clock/hybrid-clock.ts',
+  'packages/kv/src/base/clock/stamp-time.ts',
+  'packages/kv/src/replication/coordinator/deadline-wheel.ts',
+  'packages/kv/src/base/clock/clock-watch.ts',
+  'packages/kv/src/cluster/gossip/gossip-core.ts',
+  'packages/kv/src/cluster/gossip/phi-accrual.ts',
+  'packages/kv/src/cluster/gossip/endpoint-state.ts',
+  'packages/kv/src/cluster/topology/founding-core.ts',
+  'packages/kv/src/cluster/topology/feature-level-core.ts',
+  'packages/kv/src/base/transport/protocol-of.ts',
+  'packages/kv/src/replication/watch/change-votes.ts',
+  'packages/kv/src/replication/watch/feed-scope.ts',
+  'packages/kv/src/replication/watch/filter.ts',
+  'packages/kv/src/replication/watch/freshness.ts',
+  'packages/kv/src/replication/watch/cursor.ts',
+  'packages/kv/src/replication/watch/recorder.ts',
   'packages/client/src/dispatch/retry-policy.ts',
   'packages/client/src/dispatch/routing-policy.ts',
   'packages/client/src/transactions/group-draft.ts',
@@ -312,10 +301,6 @@ function circlesIn(files: readonly string[]): string[][] {
 
 const readJson = (path: string) => JSON.parse(readFileSync(join(root, path), 'utf8'))
 
-/** The folders of packages/server/src that are layers on the key-value node, or assemble them. */
-const OF_LAYERS =
-  /^packages\/server\/src\/(layers|testing|compat|index|protocols\/(redis|cql|http)|services\/(mirrors|files|bucket|leases|compat|cuts|sql|tables))\b/
-
 describe('tidy', () => {
   test('tidy: packages: the workspaces, the compiler and this test know the same ones', () => {
     const folders = Object.keys(IMPORTS)
@@ -326,21 +311,9 @@ describe('tidy', () => {
     expect(references.map(({ path }) => path).sort()).toEqual(folders)
   })
 
-  test('tidy: the key-value node: imports no layer, and no package of one', () => {
-    const wrong = sources('server')
-      .filter((file) => !OF_LAYERS.test(relative(root, file)))
-      .flatMap((file) => importsOf(file).map((target) => [file, target] as const))
-      .filter(([file, target]) =>
-        target.startsWith('.')
-          ? OF_LAYERS.test(relative(root, resolve(file, '..', target)))
-          : /^@cassiopeia\/(bucket|cql|files|lua|mirror|sql)$/.test(target),
-      )
-    expect(wrong).toEqual([])
-  })
-
   test("tidy: layers: none reads the coordinators' shared state", () => {
     const reads = /coordinator\.shared\b|\bshared\b[^=\n]*\} = [\w.]*coordinator\b/
-    const files = sources('server').filter((file) => OF_LAYERS.test(relative(root, file)))
+    const files = ['redis', 'tables', 'server'].flatMap(sources)
     expect(files.filter((file) => reads.test(readFileSync(file, 'utf8')))).toEqual([])
   })
 
@@ -371,23 +344,24 @@ describe('tidy', () => {
     expect([...counts].filter(([, count]) => count > FOLDER_FILES_MAX)).toEqual([])
   })
 
-  test('tidy: layers of the server: imports go down', () => {
-    const folder = (path: string) => {
-      const name = relative(join(root, 'packages/server/src'), dirname(path)) || '.'
+  test.each(Object.entries(FOLDERS))('tidy: folders of %s: imports go down', (name, folders) => {
+    const top = join(root, 'packages', name, 'src')
+    const rankOf = (file: string) => {
+      // These two export what all folders have.
+      if (['index.ts', 'lazy.ts'].includes(relative(top, file))) return folders.length
+      const folder = relative(top, dirname(file)) || '.'
       // A folder `compat` that is not listed belongs to its parent.
-      return SERVER_FOLDERS.includes(name) ? name : name.replace(/\/compat$/, '')
+      const isOfParent = basename(folder) === 'compat' && !folders.includes(folder)
+      return folders.indexOf(isOfParent ? dirname(folder) : folder)
     }
     const wrong: string[] = []
-    for (const file of sources('server')) {
-      const from = SERVER_FOLDERS.indexOf(folder(file))
-      if (from < 0) wrong.push(`${folder(file)} is not in SERVER_LAYERS`)
+    for (const file of sources(name)) {
+      if (rankOf(file) < 0) wrong.push(`the folder of ${relative(root, file)} is not in FOLDERS`)
       for (const target of importsOf(file).filter((each) => each.startsWith('.'))) {
         const path = resolve(file, '..', target)
         // A folder's own name stands for its index.ts.
-        const to = SERVER_FOLDERS.indexOf(
-          exists(`${path}.ts`) ? folder(path) : folder(`${path}/index`),
-        )
-        if (to > from) wrong.push(`${relative(root, file)} imports ${target}`)
+        const to = rankOf(exists(`${path}.ts`) ? `${path}.ts` : join(path, 'index.ts'))
+        if (to > rankOf(file)) wrong.push(`${relative(root, file)} imports ${target}`)
       }
     }
     expect(wrong).toEqual([])
@@ -400,7 +374,7 @@ describe('tidy', () => {
     )
   })
 
-  test('tidy: CQL: a node starts without loading it', () => {
+  test('tidy: CQL and other lazy code: a node starts without loading it', () => {
     const loaded = new Set([join(root, 'packages/server/src/index.ts')])
     const eager: string[] = []
     for (const file of loaded) {
@@ -408,12 +382,18 @@ describe('tidy', () => {
       const pattern = /^(?:import|export) (?:\{[^}]*\}|\*) from '([^']*)'/gm
       for (const [, target] of text.matchAll(pattern)) {
         if (target === '@cassiopeia/cql') eager.push(relative(root, file))
-        const path = resolve(file, '..', target!)
+        const own = /^@cassiopeia\/(kv|redis|tables)$/.exec(target!)?.[1]
+        const path = own ? join(root, 'packages', own, 'src') : resolve(file, '..', target!)
         for (const next of [`${path}.ts`, join(path, 'index.ts')].filter(exists)) loaded.add(next)
       }
     }
-    expect(loaded).toContain(join(root, 'packages/server/src/protocols/cql/cql-loader.ts'))
+    expect(loaded).toContain(join(root, 'packages/tables/src/cql/cql-loader.ts'))
     expect(eager).toEqual([])
+    const lazy = ['kv', 'redis', 'tables'].flatMap((name) => {
+      const top = join(root, 'packages', name, 'src')
+      return importsOf(join(top, 'lazy.ts')).map((target) => join(top, `${target}.ts`))
+    })
+    expect(lazy.filter((file) => loaded.has(file))).toEqual([])
   })
 
   test.each(Object.keys(IMPORTS))('tidy: files of %s: no circle, not even of types', (name) => {

@@ -9,6 +9,7 @@
  * but processor time are the same in each run. --repository measures another build.
  */
 const { tmpdir } = require('node:os')
+const { existsSync } = require('node:fs')
 const { resolve } = require('node:path')
 const { describeMachine } = require('../common/machine')
 const { number, table } = require('../common/markdown')
@@ -22,7 +23,9 @@ const flags = readFlags({
 const load = (path) => require(resolve(flags.repository, 'packages', path))
 const { CassioClient } = load('client')
 const { SimulatedCluster } = load('server/dist/testing/simulated-cluster')
-const { PeerCalls } = load('server/dist/base/transport/peer-calls')
+// Earlier releases have no package `kv`.
+const core = existsSync(resolve(flags.repository, 'packages/kv')) ? 'kv' : 'server'
+const { PeerCalls } = load(`${core}/dist/base/transport/peer-calls`)
 
 const WATCHES = Number(flags.watches)
 const METHODS = new Set(['changes', 'poll', 'publish', 'subscribed'])

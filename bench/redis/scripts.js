@@ -22,9 +22,13 @@ const { values } = parseArgs({
 const rounds = Number(values.rounds ?? (values.small ? 1 : 5))
 const runs = values.small ? 10 : 3_000
 const built = resolve(values.checkout, 'packages/server/dist')
+const hasRedis = existsSync(join(built, '../../redis'))
 // Before 0.3.0 the interpreter was part of the server.
 const [runnerPath, replyPath] = existsSync(join(built, '../../lua'))
-  ? ['../../lua', 'protocols/redis/protocol/reply.js']
+  ? [
+      '../../lua',
+      hasRedis ? '../../redis/dist/protocol/reply.js' : 'protocols/redis/protocol/reply.js',
+    ]
   : ['redis/scripts/run-script.js', 'redis/protocol/reply.js']
 const { ScriptRunner } = require(join(built, runnerPath))
 const { OK } = require(join(built, replyPath))

@@ -1,6 +1,6 @@
 /** The advice of `cassio status` for nodes that run, but are slow, full or set up wrongly. */
-import * as version from '../../packages/server/src/base/common/version'
-import { SlowNodeWatch } from '../../packages/server/src/cluster/health/slow-node-watch'
+import * as version from '../../packages/kv/src/base/common/version'
+import { SlowNodeWatch } from '../../packages/kv/src/cluster/health/slow-node-watch'
 import { heedSection } from './heed'
 import { addressOf, Operator } from './operator'
 

@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { SHORTCUTS } from '../../packages/server/src/base/common/shortcuts'
+import { SHORTCUTS } from '../../packages/kv/src/base/common/shortcuts'
 import { deepTest } from '../tiers'
 
 const ROOT = resolve(__dirname, '../..')

@@ -1,6 +1,6 @@
 /** What a cycle of anti-entropy repair costs three nodes with the default 4,096 partitions. */
-import { RepairRows } from '../../packages/server/src/replication/repair/repair-state'
-import { connectClient, withCluster } from '../../packages/server/test/node/support'
+import { RepairRows } from '../../packages/kv/src/replication/repair/repair-state'
+import { connectClient, withCluster } from '../../packages/kv/test/node/support'
 import { Digester } from '../../packages/storage/src/engine/digester'
 import { MemtableCursor } from '../../packages/storage/src/engine/scan/memtable-cursor'
 

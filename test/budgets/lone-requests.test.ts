@@ -4,8 +4,8 @@
  * node wakes for each read of a socket, timer that fires, and hand-over. A turn is a further round
  * of the event loop without a wait.
  */
-import { Link } from '../../packages/server/src/base/transport/link'
-import { connectClient, withCluster } from '../../packages/server/test/node/support'
+import { Link } from '../../packages/kv/src/base/transport/link'
+import { connectClient, withCluster } from '../../packages/kv/test/node/support'
 
 const REQUESTS = 200
 const EVERY_MS = 20

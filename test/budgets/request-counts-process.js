@@ -4,6 +4,7 @@
  *
  *   node --no-opt test/budgets/request-counts-process.js [REPOSITORY]
  */
+const { existsSync } = require('node:fs')
 const { resolve } = require('node:path')
 const v8 = require('node:v8')
 
@@ -11,7 +12,9 @@ const repository = resolve(process.argv[2] ?? resolve(__dirname, '../..'))
 const load = (path) => require(resolve(repository, 'packages', path))
 const { CassioClient } = load('client')
 const { startCluster } = load('server')
-const { Link } = load('server/dist/base/transport/link')
+// Earlier releases have no package `kv`.
+const core = existsSync(resolve(repository, 'packages/kv')) ? 'kv' : 'server'
+const { Link } = load(`${core}/dist/base/transport/link`)
 const { SimConnection } = load('env/dist/sim/sim-connection')
 
 const IN_FLIGHT = 64

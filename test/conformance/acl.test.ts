@@ -6,7 +6,7 @@ import { createAuthority, createClientCertificate, nodePorts } from '@cassiopeia
 import { parseAddress } from '@cassiopeia/protocol'
 import { Redis } from 'ioredis'
 import { createClient } from 'redis'
-import { ON_KEYS, withKeys } from '../../packages/server/test/protocols/redis/permissions/examples'
+import { ON_KEYS, withKeys } from '../../packages/redis/test/permissions/examples'
 import { Cluster } from '../integration/processes'
 import { Cleanup } from '../integration/world'
 import { deepTest } from '../tiers'

@@ -9,7 +9,7 @@ import { type CqlConnection, CqlLevel, isSortKeyExact, loadClient } from '@cassi
 import { nodePorts } from '@cassiopeia/env'
 import { parseAddress } from '@cassiopeia/protocol'
 import { startCluster } from '@cassiopeia/server'
-import { withTables } from '../../packages/server/test/tables/cluster'
+import { withTables } from '../../packages/tables/test/cql/cluster'
 import { CassandraRun, planImport } from '../../packages/transfer/src/cassandra'
 import { Cleanup } from '../integration/world'
 import { seeds, testSeeds } from '../seed'

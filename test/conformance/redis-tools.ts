@@ -2,8 +2,8 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { parseAddress } from '@cassiopeia/protocol'
-import { type Answer, ReplyParser } from '../../packages/server/test/protocols/redis/reply-parser'
-import { encodeRequest } from '../../packages/server/test/protocols/redis/resp-client'
+import { type Answer, ReplyParser } from '../../packages/redis/test/reply-parser'
+import { encodeRequest } from '../../packages/redis/test/resp-client'
 import { type Cleanup, freePorts, LOCAL_HOST, until } from '../integration/world'
 
 /** Programs of Redis, where they are installed, and a connection to whatever speaks its protocol. */

@@ -1,6 +1,6 @@
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { Answer } from '../../packages/server/test/protocols/redis/reply-parser'
+import type { Answer } from '../../packages/redis/test/reply-parser'
 import { Cluster } from '../integration/processes'
 import { Cleanup } from '../integration/world'
 import { comparable } from './compare'

@@ -4,11 +4,7 @@ import { createServer } from 'node:http'
 import { type AddressInfo, connect } from 'node:net'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
-import {
-  type Recorded,
-  spansIn,
-  TestTracer,
-} from '../../packages/server/test/services/traces/support'
+import { type Recorded, spansIn, TestTracer } from '../../packages/kv/test/services/traces/support'
 import { releasedClient } from '../formats/mixed-cluster'
 import { unpackReleased } from '../formats/released'
 import { Child, Cluster, startCassio } from '../integration/processes'

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { withCluster } from '../../packages/server/test/node/support'
+import { withCluster } from '../../packages/kv/test/node/support'
 import { ask } from '../../packages/server/test/protocols/http/http-client'
 
 const { buildConsole } = require('../../scripts/console') as { buildConsole(): unknown }

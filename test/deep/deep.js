@@ -34,7 +34,7 @@ const HELP = `Searches for bugs for a given time. See docs/internals/testing.md.
   --json        the summary as JSON on stdout, everything else on stderr
 
 An area is a package (storage), a folder of test (formats), the start of a test file's path
-(packages/server/test/replication), or a stage:
+(packages/kv/test/replication), or a stage:
 
   full        the seeds, sizes and releases that the gate leaves out
   seeds       all random tests, with new seeds

@@ -12,8 +12,8 @@ import {
   serialRecordOf,
   ValueKind,
 } from '@cassiopeia/protocol'
-import { PromiseLog } from '../../packages/server/src/replication/replica/promise-log'
-import { Promises } from '../../packages/server/src/replication/replica/promises'
+import { PromiseLog } from '../../packages/kv/src/replication/replica/promise-log'
+import { Promises } from '../../packages/kv/src/replication/replica/promises'
 
 const directory = join(__dirname, 'atomic')
 

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Site } from '../../packages/backup/test/restore/world'
-import { TableWorld } from '../../packages/server/test/tables/cluster'
+import { TableWorld } from '../../packages/tables/test/cql/cluster'
 
 /**
  * The objects of an encrypted repository in Base64. Its full backup has a table with a user type, a

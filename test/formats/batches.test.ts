@@ -10,9 +10,9 @@ import {
   parseRowKey,
 } from '@cassiopeia/cql'
 import { CassioError, cellKey, cellValue } from '@cassiopeia/protocol'
-import { HeaderStore } from '../../packages/server/src/services/tables/conditions/header-store'
-import { CellWriter } from '../../packages/server/src/services/tables/rows/cell-writer'
-import { withTables } from '../../packages/server/test/tables/cluster'
+import { HeaderStore } from '../../packages/tables/src/conditions/header-store'
+import { CellWriter } from '../../packages/tables/src/rows/cell-writer'
+import { withTables } from '../../packages/tables/test/cql/cluster'
 import { type FrozenFiles, filesOf, frozen, putFiles } from './frozen'
 import { cellsOf } from './make-tables'
 

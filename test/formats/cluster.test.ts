@@ -4,13 +4,10 @@ import { Simulation } from '@cassiopeia/env'
 import { decodeClusterMap, encodeClusterMap } from '@cassiopeia/protocol'
 import { readRecord } from '@cassiopeia/storage'
 import { SECRET, Site, textsIn } from '../../packages/backup/test/restore/world'
+import { openIdentity, readIdentity } from '../../packages/kv/src/cluster/topology/node-identity'
+import { collect } from '../../packages/kv/test/node/support'
 import { startNode } from '../../packages/server/src'
-import {
-  openIdentity,
-  readIdentity,
-} from '../../packages/server/src/cluster/topology/node-identity'
 import { clusterCa } from '../../packages/server/src/testing/cluster-ca'
-import { collect } from '../../packages/server/test/node/support'
 import { frozen, putFiles, thaw } from './frozen'
 import { BUCKET, CONTENT, EAST, LEAVER, makeCluster, NODE, readRecords, WEST } from './make-cluster'
 

@@ -2,9 +2,9 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { brotliCompressSync, brotliDecompressSync } from 'node:zlib'
 import { Simulation } from '@cassiopeia/env'
+import { connectClient } from '../../packages/kv/test/node/support'
+import { RespClient } from '../../packages/redis/test/resp-client'
 import { type SimulatedCluster, startCluster, startNode } from '../../packages/server/src'
-import { connectClient } from '../../packages/server/test/node/support'
-import { RespClient } from '../../packages/server/test/protocols/redis/resp-client'
 import { READS, WRITES } from './collections-data'
 
 /**

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { SimHost, THREE } from '../../packages/agent/test/world'
 import { StoredValue } from '../../packages/client/src'
-import { connectClient, withCluster } from '../../packages/server/test/node/support'
+import { connectClient, withCluster } from '../../packages/kv/test/node/support'
 
 /** Keys and values, as the first version with Consul's locks wrote them. Never write it anew. */
 const FIXTURE: {

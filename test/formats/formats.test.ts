@@ -22,7 +22,7 @@ import {
   type StoreOptions,
   Visit,
 } from '@cassiopeia/storage'
-import { ReservedTime } from '../../packages/server/src/base/clock/reserved-time'
+import { ReservedTime } from '../../packages/kv/src/base/clock/reserved-time'
 
 /** A key as `make-fixtures.js` noted it. */
 interface ExpectedKey {

@@ -2,8 +2,8 @@ import { type CassioClient, StoredValue } from '@cassiopeia/client'
 import { setMaintenance } from '../../packages/agent/src/services/maintenance'
 import { Host, TEMPLATE, World } from '../../packages/agent/test/render/world'
 import { SimHost } from '../../packages/agent/test/world'
+import { collect, connectClient } from '../../packages/kv/test/node/support'
 import { type SimulatedCluster, startCluster } from '../../packages/server/src'
-import { collect, connectClient } from '../../packages/server/test/node/support'
 import { filesOf, frozen, putFiles } from './frozen'
 
 const AGENT = { directory: '/agent', mirror: ['config/'] }

@@ -7,8 +7,8 @@ import {
   LOCAL_SLOTS,
 } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '../../packages/server/src'
-import { Catalogue } from '../../packages/server/src/services/tables/indexes/catalogue'
-import { type TableWorld, withTables } from '../../packages/server/test/tables/cluster'
+import { Catalogue } from '../../packages/tables/src/indexes/catalogue'
+import { type TableWorld, withTables } from '../../packages/tables/test/cql/cluster'
 import { filesOf, frozen, putFiles } from './frozen'
 
 const OPTIONS = { nodes: 1, seed: 'formats', node: { segmentBytes: 4_096 } }

@@ -7,7 +7,7 @@ import { readRecord } from '@cassiopeia/storage'
 import {
   readBlockRecord,
   writeBlockRecord,
-} from '../../packages/server/src/services/keyspaces/block-record'
+} from '../../packages/kv/src/services/keyspaces/block-record'
 
 test('formats: the record of keyspaces: has an id for each block, by number', async () => {
   const simulation = new Simulation({ seed: 'formats' })

@@ -1,6 +1,6 @@
 /** The files of a founding machine whose lanes have no shares yet, as feature level 8 writes them. */
 import { decodeClusterMap, encodeClusterMap } from '@cassiopeia/protocol'
-import { LaneCluster } from '../../packages/server/test/lanes/lane-cluster'
+import { LaneCluster } from '../../packages/kv/test/lanes/lane-cluster'
 import { filesOf, frozen, putFiles } from './frozen'
 
 const OPTIONS = { cores: [4], node: { segmentBytes: 4_096 } }

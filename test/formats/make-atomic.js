@@ -3,7 +3,7 @@ const { mkdirSync, rmSync, writeFileSync } = require('node:fs')
 const { join } = require('node:path')
 const { nodePorts } = require('../../packages/env')
 const { makeSerialCell, ValueKind } = require('../../packages/protocol')
-const replica = (name) => require(`../../packages/server/dist/replication/replica/${name}`)
+const replica = (name) => require(`../../packages/kv/dist/replication/replica/${name}`)
 const types = (name) => require(`../../packages/collections/dist/${name}`)
 
 const STAMP = '019425b0dc00000761626364656667ff'

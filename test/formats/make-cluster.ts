@@ -11,16 +11,16 @@ import {
 } from '@cassiopeia/protocol'
 import { readRecord } from '@cassiopeia/storage'
 import { fill, prove, SECRET, Site } from '../../packages/backup/test/restore/world'
-import type { SimulatedCluster } from '../../packages/server/src'
 import {
   readKnownCluster,
   rememberCluster,
-} from '../../packages/server/src/cluster/topology/known-cluster'
-import { readIdentity } from '../../packages/server/src/cluster/topology/node-identity'
-import { RepairState } from '../../packages/server/src/replication/repair/repair-state'
-import { PurgeRecord } from '../../packages/server/src/replication/replica/purge-record'
-import { RepairCutoffs } from '../../packages/server/src/replication/replica/repair-cutoffs'
-import { readBlockRecord } from '../../packages/server/src/services/keyspaces/block-record'
+} from '../../packages/kv/src/cluster/topology/known-cluster'
+import { readIdentity } from '../../packages/kv/src/cluster/topology/node-identity'
+import { RepairState } from '../../packages/kv/src/replication/repair/repair-state'
+import { PurgeRecord } from '../../packages/kv/src/replication/replica/purge-record'
+import { RepairCutoffs } from '../../packages/kv/src/replication/replica/repair-cutoffs'
+import { readBlockRecord } from '../../packages/kv/src/services/keyspaces/block-record'
+import type { SimulatedCluster } from '../../packages/server/src'
 import { type FrozenFiles, filesOf, freeze } from './frozen'
 
 const BLOCK = 1_024

@@ -26,7 +26,7 @@ const {
   writeStamp,
 } = require('@cassiopeia/protocol')
 const { NEVER_PROVEN, openCellStore } = require('@cassiopeia/storage')
-const { ReservedTime } = require('../../packages/server/dist/base/clock/reserved-time')
+const { ReservedTime } = require('../../packages/kv/dist/base/clock/reserved-time')
 
 const TARGET = join(__dirname, 'v1')
 const TARGET_V2 = join(__dirname, 'v2')

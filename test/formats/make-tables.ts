@@ -10,8 +10,8 @@ import {
   ROOT_USER,
 } from '@cassiopeia/protocol'
 import { Visit } from '@cassiopeia/storage'
+import { connectClient } from '../../packages/kv/test/node/support'
 import { type Node, startCluster } from '../../packages/server/src'
-import { connectClient } from '../../packages/server/test/node/support'
 import { filesOf } from './frozen'
 
 /** Makes the fixture `tables-1`: the data directory of a node with CQL tables, after a crash. */

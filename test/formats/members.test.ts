@@ -3,9 +3,9 @@ import { join } from 'node:path'
 import { nodePorts } from '@cassiopeia/env'
 import { decodeClusterMap } from '@cassiopeia/protocol'
 import { readRecord } from '@cassiopeia/storage'
-import { Authority } from '../../packages/server/src/cluster/topology/authority'
-import { DiskMark } from '../../packages/server/src/cluster/topology/disk-mark'
-import { readIdentity } from '../../packages/server/src/cluster/topology/node-identity'
+import { Authority } from '../../packages/kv/src/cluster/topology/authority'
+import { DiskMark } from '../../packages/kv/src/cluster/topology/disk-mark'
+import { readIdentity } from '../../packages/kv/src/cluster/topology/node-identity'
 
 const directory = join(__dirname, 'members')
 

@@ -1,7 +1,7 @@
 import { type Disk, Simulation } from '@cassiopeia/env'
 import { readRecord, writeRecord } from '@cassiopeia/storage'
-import { RepairState } from '../../packages/server/src/replication/repair/repair-state'
-import { RepairCutoffs } from '../../packages/server/src/replication/replica/repair-cutoffs'
+import { RepairState } from '../../packages/kv/src/replication/repair/repair-state'
+import { RepairCutoffs } from '../../packages/kv/src/replication/replica/repair-cutoffs'
 
 /** As release f8d857f6 encodes it: partition 1 is proven and dirty, and partition 3 is joined. */
 const RELEASED = hexOf(

@@ -1,6 +1,6 @@
 /** Roles in the cluster map and in backups, as feature level 8 writes them. */
 import { SECRET, Site } from '../../packages/backup/test/restore/world'
-import { TableWorld } from '../../packages/server/test/tables/cluster'
+import { TableWorld } from '../../packages/tables/test/cql/cluster'
 import { filesOf, freeze, frozen, putFiles, thaw } from './frozen'
 
 const OPTIONS = { node: { secret: SECRET, segmentBytes: 4_096 } }

@@ -1,8 +1,8 @@
 import { FeatureLevel } from '@cassiopeia/protocol'
+import { connectClient } from '../../packages/kv/test/node/support'
+import { partsOf } from '../../packages/kv/test/replication/transactions/internals'
+import { RespClient } from '../../packages/redis/test/resp-client'
 import { type SimulatedCluster, startCluster } from '../../packages/server/src'
-import { connectClient } from '../../packages/server/test/node/support'
-import { RespClient } from '../../packages/server/test/protocols/redis/resp-client'
-import { partsOf } from '../../packages/server/test/replication/transactions/internals'
 import { type FrozenFiles, filesOf, frozen, putFiles } from './frozen'
 
 const NODES = [0, 1, 2]

@@ -1,11 +1,11 @@
 import { cellBytes, STAMP_BYTES, writeCell } from '@cassiopeia/protocol'
-import { differenceOf } from '../../packages/server/src/replication/paxos/steps/cell-difference'
+import { differenceOf } from '../../packages/kv/src/replication/paxos/steps/cell-difference'
 import {
   refusalAbove,
   Step,
   StepAnswer,
   StepKind,
-} from '../../packages/server/src/replication/paxos/steps/step'
+} from '../../packages/kv/src/replication/paxos/steps/step'
 import {
   answerBytes,
   readAnswer,
@@ -13,7 +13,7 @@ import {
   stepBytes,
   writeAnswer,
   writeStep,
-} from '../../packages/server/src/replication/paxos/steps/step-format'
+} from '../../packages/kv/src/replication/paxos/steps/step-format'
 import { frozen } from './frozen'
 
 const key = Buffer.from('key')

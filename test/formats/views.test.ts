@@ -5,8 +5,8 @@
 
 import { decodeSchema, encodeSchema } from '@cassiopeia/cql'
 import { unpack } from '@cassiopeia/protocol'
-import { Catalogue } from '../../packages/server/src/services/tables/indexes/catalogue'
-import { withTables } from '../../packages/server/test/tables/cluster'
+import { Catalogue } from '../../packages/tables/src/indexes/catalogue'
+import { withTables } from '../../packages/tables/test/cql/cluster'
 import { insideOf } from '../inside'
 import { type FrozenFiles, filesOf, frozen, putFiles } from './frozen'
 

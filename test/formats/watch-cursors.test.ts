@@ -4,7 +4,7 @@ import {
   decodeCursor,
   encodeCursor,
   withWholeIds,
-} from '../../packages/server/src/replication/watch/cursor'
+} from '../../packages/kv/src/replication/watch/cursor'
 
 /** Clients keep cursors across upgrades. Never change these texts: a new form gets a new entry. */
 const TEXTS: Record<string, string> = JSON.parse(

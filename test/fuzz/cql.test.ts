@@ -10,8 +10,8 @@ import {
   loadClient,
   serialize,
 } from '@cassiopeia/cql'
-import { WireClient } from '../../packages/server/test/node/wire-client'
-import { TableWorld } from '../../packages/server/test/tables/cluster'
+import { WireClient } from '../../packages/kv/test/node/wire-client'
+import { TableWorld } from '../../packages/tables/test/cql/cluster'
 import { testSeeds } from '../seed'
 import { byTier } from '../tiers'
 import { fuzzNode } from './fuzzed-node'

@@ -1,7 +1,7 @@
 /** Starts a node on a data directory in which one file is changed. */
 import type { CassioClient } from '@cassiopeia/client'
 import type { CassioError } from '@cassiopeia/protocol'
-import { connectClient } from '../../packages/server/test/node/support'
+import { connectClient } from '../../packages/kv/test/node/support'
 import { testSeeds } from '../seed'
 import { fuzzNode } from './fuzzed-node'
 

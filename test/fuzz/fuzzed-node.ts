@@ -1,7 +1,7 @@
 import type { CassioClient } from '@cassiopeia/client'
 import { KeyedRandom } from '@cassiopeia/env'
+import { connectClient, withCluster } from '../../packages/kv/test/node/support'
 import type { NodeOptions, SimulatedCluster } from '../../packages/server/src'
-import { connectClient, withCluster } from '../../packages/server/test/node/support'
 import { Mutator } from './mutator'
 
 export const SECRET = 'the secret of the fuzzed node'

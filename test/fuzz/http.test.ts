@@ -1,6 +1,6 @@
 /** Sends HTTP requests whose body, query or header is changed, and some with changed bytes. */
 import { pack } from '@cassiopeia/protocol'
-import { WireClient } from '../../packages/server/test/node/wire-client'
+import { WireClient } from '../../packages/kv/test/node/wire-client'
 import { testSeeds } from '../seed'
 import { fuzzNode, SECRET } from './fuzzed-node'
 import type { Mutator } from './mutator'

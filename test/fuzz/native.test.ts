@@ -11,8 +11,8 @@ import {
   pack,
   Request,
 } from '@cassiopeia/protocol'
-import { type Message, WireClient } from '../../packages/server/test/node/wire-client'
-import { RespClient } from '../../packages/server/test/protocols/redis/resp-client'
+import { type Message, WireClient } from '../../packages/kv/test/node/wire-client'
+import { RespClient } from '../../packages/redis/test/resp-client'
 import { testSeeds } from '../seed'
 import { type FuzzedNode, fuzzNode, SECRET } from './fuzzed-node'
 

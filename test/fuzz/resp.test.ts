@@ -1,6 +1,6 @@
 /** Sends Redis commands with changed arguments, and streams of commands with changed bytes. */
-import { WireClient } from '../../packages/server/test/node/wire-client'
-import { encodeRequest, RespClient } from '../../packages/server/test/protocols/redis/resp-client'
+import { WireClient } from '../../packages/kv/test/node/wire-client'
+import { encodeRequest, RespClient } from '../../packages/redis/test/resp-client'
 import { oddRequest } from '../conformance/odd-requests'
 import { oddExpression, scriptOf } from '../conformance/odd-scripts'
 import { testSeeds } from '../seed'

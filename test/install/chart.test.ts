@@ -12,8 +12,8 @@ import {
   nodeFlags,
   parseNodeFlags,
 } from '../../packages/cli/src/commands/node-flags'
-import { NODE_OPTION_TABLE, parseNodeOptions } from '../../packages/server/src/base/common/options'
-import { VERSION } from '../../packages/server/src/base/common/version'
+import { NODE_OPTION_TABLE, parseNodeOptions } from '../../packages/kv/src/base/common/options'
+import { VERSION } from '../../packages/kv/src/base/common/version'
 import type { Resource } from '../deep/kubernetes/control-plane'
 import { ROOT } from '../integration/processes'
 

@@ -7,7 +7,7 @@ import {
   nodeFlags,
   parseNodeFlags,
 } from '../../packages/cli/src/commands/node-flags'
-import { NODE_OPTION_TABLE, parseNodeOptions } from '../../packages/server/src/base/common/options'
+import { NODE_OPTION_TABLE, parseNodeOptions } from '../../packages/kv/src/base/common/options'
 import { ROOT } from '../integration/processes'
 
 /** The container of the StatefulSet. */

@@ -4,7 +4,7 @@ import {
   type Call,
   partitionOfKey,
   SerialWorld,
-} from '../../packages/server/test/replication/paxos/serial-world'
+} from '../../packages/kv/test/replication/paxos/serial-world'
 import type { KeyOperation } from './key-operation'
 
 const CRASHES = 4

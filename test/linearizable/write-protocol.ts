@@ -16,9 +16,9 @@
  * Not modelled: restarts, moves, locks, `defers`, ballots promised in advance, and client retries.
  */
 import { ConsistencyLevel, momentOf, ReplicaOutcome, rowQuorum } from '@cassiopeia/protocol'
-import { WriteCore, WriteStep } from '../../packages/server/src/replication/coordinator/write-core'
-import { Lineage } from '../../packages/server/src/replication/paxos/proposer/lineage'
-import type { KeyPast } from '../../packages/server/src/replication/replica/recent-cells'
+import { WriteCore, WriteStep } from '../../packages/kv/src/replication/coordinator/write-core'
+import { Lineage } from '../../packages/kv/src/replication/paxos/proposer/lineage'
+import type { KeyPast } from '../../packages/kv/src/replication/replica/recent-cells'
 
 export type Kind = 'set' | 'get' | 'increment'
 export type Bug =

@@ -1,6 +1,6 @@
 import type { Node } from '@cassiopeia/server'
 import type { CellStore } from '@cassiopeia/storage'
-import type { RepairState } from '../../packages/server/src/replication/repair/repair-state'
+import type { RepairState } from '../../packages/kv/src/replication/repair/repair-state'
 import { insideOf } from '../inside'
 import type { Peak } from './history'
 

@@ -1,6 +1,6 @@
 import { KeyedRandom } from '@cassiopeia/env'
+import { RespClient } from '../../packages/redis/test/resp-client'
 import { type SimulatedCluster, startCluster } from '../../packages/server/src'
-import { RespClient } from '../../packages/server/test/protocols/redis/resp-client'
 
 const MESSAGES = ['one', 'two', 'three']
 /** SUBSCRIBE must be answered in this time, whatever has happened to other nodes. */

@@ -1,5 +1,5 @@
-import { Announcer } from '../../packages/server/src/protocols/redis/pubsub/announcer'
-import { QuietNodes } from '../../packages/server/src/protocols/redis/pubsub/quiet-nodes'
+import { Announcer } from '../../packages/redis/src/pubsub/announcer'
+import { QuietNodes } from '../../packages/redis/src/pubsub/quiet-nodes'
 import { replayCommand, seeds } from '../seed'
 import { byTier } from '../tiers'
 import { replace } from './planted/planted-bug'

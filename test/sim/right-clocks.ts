@@ -1,5 +1,5 @@
 import type { Node } from '@cassiopeia/server'
-import type { Stamper } from '../../packages/server/src/base/clock/stamper'
+import type { Stamper } from '../../packages/kv/src/base/clock/stamper'
 import { insideOf } from '../inside'
 import { hasUncountedSleep } from './checkers/slept'
 import { type FaultKind, nodeName } from './faults'

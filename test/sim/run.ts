@@ -6,7 +6,7 @@
  * happen now and then. `swarm` runs many seeds, `report` says what came out.
  */
 import { formatStamp, onBrokenInvariant } from '@cassiopeia/protocol'
-import { SerialCoordinator } from '../../packages/server/src/replication/paxos/proposer/serial-coordinator'
+import { SerialCoordinator } from '../../packages/kv/src/replication/paxos/proposer/serial-coordinator'
 import { check, type Violation } from './checkers'
 import { Ending } from './ending'
 import { type History, hashHistory, orderOf, Recorder } from './history'

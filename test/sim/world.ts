@@ -1,6 +1,6 @@
 import { KeyedRandom, type Ports } from '@cassiopeia/env'
 import type { SimulatedCluster } from '@cassiopeia/server'
-import type { LaneCluster } from '../../packages/server/test/lanes/lane-cluster'
+import type { LaneCluster } from '../../packages/kv/test/lanes/lane-cluster'
 import { AbsentOperator } from './autopilot/absent-operator'
 import { SiteOperator } from './datacenters/site-operator'
 import { type FaultAction, nodeName, type PlannedFault } from './faults'

@@ -1,15 +1,15 @@
 const { balance, PlacementTable } = require('../../../packages/placement/dist')
 const { encodeClusterMap } = require('../../../packages/protocol/dist')
-const { Rebalancer } = require('../../../packages/server/dist/cluster/members/rebalance/rebalancer')
-const { workerOf } = require('../../../packages/server/dist/cluster/members/rebalance/handover')
-const { planChange } = require('../../../packages/server/dist/cluster/members/plan/plan')
-const { foundCluster } = require('../../../packages/server/dist/cluster/topology/found-cluster')
-const { encodeFounder } = require('../../../packages/server/dist/cluster/topology/founding-core')
-const { applyChange } = require('../../../packages/server/dist/cluster/topology/map-change')
+const { Rebalancer } = require('../../../packages/kv/dist/cluster/members/rebalance/rebalancer')
+const { workerOf } = require('../../../packages/kv/dist/cluster/members/rebalance/handover')
+const { planChange } = require('../../../packages/kv/dist/cluster/members/plan/plan')
+const { foundCluster } = require('../../../packages/kv/dist/cluster/topology/found-cluster')
+const { encodeFounder } = require('../../../packages/kv/dist/cluster/topology/founding-core')
+const { applyChange } = require('../../../packages/kv/dist/cluster/topology/map-change')
 const {
   MapUpdates,
   decodeMapUpdate,
-} = require('../../../packages/server/dist/cluster/topology/map-updates')
+} = require('../../../packages/kv/dist/cluster/topology/map-updates')
 const { nodeId } = require('./node-id')
 
 const EVERYBODY_ANSWERS = { isLive: () => true, silentMs: () => 0 }

@@ -1,6 +1,6 @@
 const { encodeClusterMap, FEATURE_LEVEL_MAX, pack } = require('../../../packages/protocol/dist')
-const { partnersOf } = require('../../../packages/server/dist/cluster/gossip/partners')
-const { ClusterView } = require('../../../packages/server/dist/cluster/topology/cluster-view')
+const { partnersOf } = require('../../../packages/kv/dist/cluster/gossip/partners')
+const { ClusterView } = require('../../../packages/kv/dist/cluster/topology/cluster-view')
 const { found } = require('./cluster')
 
 /** The defaults of a node: five heartbeats a second to three peers, one of them with its state. */

@@ -1,3 +1,4 @@
+const { existsSync } = require('node:fs')
 const { resolve } = require('node:path')
 
 /** A node closes idle links after this time instead of ten minutes, which are slow to simulate. */
@@ -8,7 +9,9 @@ function openRepository(repository) {
   const load = (path) => require(resolve(repository, 'packages', path))
   const protocol = load('protocol')
   const { SimulatedCluster } = load('server/dist/testing/simulated-cluster')
-  const { Link } = load('server/dist/base/transport/link')
+  // Earlier releases have no package `kv`.
+  const core = existsSync(resolve(repository, 'packages/kv')) ? 'kv' : 'server'
+  const { Link } = load(`${core}/dist/base/transport/link`)
   const names = new Map(Object.entries(protocol.MessageType).map(([name, type]) => [type, name]))
   let traffic = newTraffic()
 

@@ -1,5 +1,5 @@
-import { grant, passwordOf, SECRET, withAccess } from '../../server/test/cluster/access/support'
-import { connectClient, withCluster } from '../../server/test/node/support'
+import { grant, passwordOf, SECRET, withAccess } from '../../kv/test/cluster/access/support'
+import { connectClient, withCluster } from '../../kv/test/node/support'
 import { ANY_SIZE } from './any-size'
 import { dnsQuery, dnsResult, type Reply, SimHost, THREE } from './world'
 

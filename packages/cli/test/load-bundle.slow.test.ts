@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { KERNEL_BASE64 } from '../../server/src/services/tables/indexes/vectors/kernel-binary'
+import { KERNEL_BASE64 } from '../../tables/src/indexes/vectors/kernel-binary'
 
 const bin = join(__dirname, '..', 'bin')
 const { bundleFor } = require(join(bin, 'load-bundle.js')) as {

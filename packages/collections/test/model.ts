@@ -1,4 +1,4 @@
-import type { Answer } from '../../server/test/protocols/redis/reply-parser'
+import type { Answer } from '../../redis/test/reply-parser'
 import type { TypeName } from './operations'
 
 type Command = (...args: string[]) => Answer

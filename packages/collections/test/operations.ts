@@ -1,6 +1,6 @@
 import type { KeyedRandom } from '@cassiopeia/env'
 import { formatScore } from '@cassiopeia/protocol'
-import type { Answer } from '../../server/test/protocols/redis/reply-parser'
+import type { Answer } from '../../redis/test/reply-parser'
 import * as hash from '../src/hash'
 import * as list from '../src/list'
 import type { ScanPage } from '../src/scan-items'

@@ -1,4 +1,4 @@
-import { encodeReply } from '../../server/src/protocols/redis/protocol/reply'
+import { encodeReply } from '../../redis/src/protocol/reply'
 import { ScriptRunner } from '../src/script-runner'
 import { scripts, textOf } from './support'
 

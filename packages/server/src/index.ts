@@ -13,26 +13,32 @@ export {
   storedStream,
   storedStreamWithGroups,
 } from '@cassiopeia/collections'
-export { CassioError, ERROR_CODES, type ErrorCode } from '@cassiopeia/protocol'
 export {
+  type FoundedNode,
   type JoinFunction,
   type LaneOptions,
+  type LanePlan,
+  loadLanes,
+  loadMachineRules,
+  loadSalvage,
   NODE_OPTION_TABLE,
   NODE_OPTIONS,
+  type Node,
   type NodeOptions,
   type NodeSettings,
+  type ObservedMachine,
+  type ObservedMember,
   parseNodeOptions,
-} from './base/common/options'
-export { type TraceOptions, traceViolations } from './base/common/trace-options'
-export { VERSION } from './base/common/version'
-export type { TlsReload } from './base/transport/node-tls'
-export type { ObservedMachine, ObservedMember } from './cluster/members/autopilot/machines'
-export type { LanePlan } from './cluster/members/plan-lanes'
-export { type FoundedNode, readFoundedNode } from './cluster/topology/node-identity'
+  readFoundedNode,
+  type Salvaged,
+  type TlsReload,
+  type TraceOptions,
+  traceViolations,
+  VERSION,
+} from '@cassiopeia/kv'
+export { CassioError, ERROR_CODES, type ErrorCode } from '@cassiopeia/protocol'
 export { DECODERS } from './compat/decoders'
-export { loadLanes, loadMachineRules, loadSalvage, startNode } from './layers/start-node'
-export type { Node } from './node/node'
-export type { Salvaged } from './node/salvage'
+export { startNode } from './layers/start-node'
 export type { ClusterOptions, SimulatedClusterOptions } from './testing/cluster-options'
 export type { LoopbackCluster } from './testing/loopback-cluster'
 export type { SimulatedCluster } from './testing/simulated-cluster'

@@ -1,6 +1,6 @@
 import { SimHost } from '../../../packages/agent/test/world'
+import { withCluster } from '../../../packages/kv/test/node/support'
 import type { SimulatedCluster } from '../../../packages/server/src'
-import { withCluster } from '../../../packages/server/test/node/support'
 import { check, type Tenure } from './checkers'
 import { LOCK, PLACES, Program, SEMAPHORE, type Stage, TOKEN } from './program'
 

@@ -1,10 +1,10 @@
 /** An operator has accepted that node 0 has lost all its data, and repair has not refilled it. */
 import { keyHash, parseStamp } from '@cassiopeia/protocol'
-import { partitionOfKey } from '../../../packages/server/test/replication/streaming/contents'
+import { partitionOfKey } from '../../../packages/kv/test/replication/streaming/contents'
 import {
   type Internal,
   partsOf,
-} from '../../../packages/server/test/replication/transactions/internals'
+} from '../../../packages/kv/test/replication/transactions/internals'
 import { deepOnly, deepTest } from '../../tiers'
 import { accept, expectRest, expectWhole, fill, KEYS, lose, options } from './operator'
 import { Scene } from './scene'

@@ -1,6 +1,6 @@
 import { CassioClient, type CassioError } from '@cassiopeia/client'
 import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
-import { partsOf } from '../../../packages/server/test/replication/transactions/internals'
+import { partsOf } from '../../../packages/kv/test/replication/transactions/internals'
 import { chooseSeed } from '../../seed'
 import { type Copy, copyOf } from './damages'
 

@@ -1,4 +1,4 @@
-import { partsOf } from '../../../packages/server/test/replication/transactions/internals'
+import { partsOf } from '../../../packages/kv/test/replication/transactions/internals'
 import { deepOnly } from '../../tiers'
 import { expectWhole, fill, options } from './operator'
 import { Scene } from './scene'

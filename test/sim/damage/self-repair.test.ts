@@ -1,4 +1,4 @@
-import { SetAside } from '../../../packages/server/src/node/set-aside'
+import { SetAside } from '../../../packages/kv/src/node/set-aside'
 import { deepTest } from '../../tiers'
 import { copyOf, damageFile, putBack } from './damages'
 import { Scene } from './scene'

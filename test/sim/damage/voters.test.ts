@@ -1,6 +1,6 @@
 import { pack } from '@cassiopeia/protocol'
 import { writeRecord } from '@cassiopeia/storage'
-import type { Membership } from '../../../packages/server/src/cluster/topology/membership'
+import type { Membership } from '../../../packages/kv/src/cluster/topology/membership'
 import { deepOnly } from '../../tiers'
 import { type Copy, copyOf, putBack } from './damages'
 import { expectWhole, fill, options } from './operator'

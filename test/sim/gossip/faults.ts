@@ -1,5 +1,5 @@
 import { FeatureLevel, type NodeStatus } from '@cassiopeia/protocol'
-import type { SeatCounters } from '../../../packages/server/src/cluster/gossip/seat-counters'
+import type { SeatCounters } from '../../../packages/kv/src/cluster/gossip/seat-counters'
 import { insideOf } from '../../inside'
 import { RedisClient } from '../protocols/redis-client'
 import { type GossipWorld, IDLE_MS, SECRET } from './world'

@@ -1,9 +1,9 @@
 import type { KeyedRandom } from '@cassiopeia/env'
 import type { SimulatedCluster } from '@cassiopeia/server'
-import type { GossipService } from '../../../packages/server/src/cluster/gossip/gossip-service'
-import type { ClusterView } from '../../../packages/server/src/cluster/topology/cluster-view'
-import type { Membership } from '../../../packages/server/src/cluster/topology/membership'
-import { votersOf } from '../../../packages/server/src/cluster/topology/voters'
+import type { GossipService } from '../../../packages/kv/src/cluster/gossip/gossip-service'
+import type { ClusterView } from '../../../packages/kv/src/cluster/topology/cluster-view'
+import type { Membership } from '../../../packages/kv/src/cluster/topology/membership'
+import { votersOf } from '../../../packages/kv/src/cluster/topology/voters'
 import { insideOf } from '../../inside'
 
 /** With one replica of each key, fewer than half of the others are a node's partners. */

@@ -1,8 +1,8 @@
 import { type ClusterMap, parseAddress } from '@cassiopeia/protocol'
-import { nextHolders } from '../../../packages/server/src/cluster/members/rebalance/row-moves'
-import { placementTableOf } from '../../../packages/server/src/cluster/topology/goal-rows'
-import { allRows } from '../../../packages/server/src/cluster/topology/map-change'
-import { votersOf } from '../../../packages/server/src/cluster/topology/voters'
+import { nextHolders } from '../../../packages/kv/src/cluster/members/rebalance/row-moves'
+import { placementTableOf } from '../../../packages/kv/src/cluster/topology/goal-rows'
+import { allRows } from '../../../packages/kv/src/cluster/topology/map-change'
+import { votersOf } from '../../../packages/kv/src/cluster/topology/voters'
 import { isAtRest } from '../members/map-watch'
 
 /** Judges each decided map. It tells machines apart by their hosts, and does not trust `machine`. */

@@ -8,7 +8,7 @@ import {
   withoutKeyspace,
 } from '@cassiopeia/protocol'
 import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
-import type { NodeContext } from '../../../packages/server/src/services/keys/node-context'
+import type { NodeContext } from '../../../packages/kv/src/services/keys/node-context'
 import { LeaseCalls } from '../../../packages/server/src/services/leases/lease-calls'
 import { OUTLIVES_MS_MAX } from './checkers'
 import { FAULTS, type FaultName, inflict, type Stage } from './faults'

@@ -1,5 +1,5 @@
 import type { CassioError } from '@cassiopeia/protocol'
-import { votersOf } from '../../../packages/server/src/cluster/topology/voters'
+import { votersOf } from '../../../packages/kv/src/cluster/topology/voters'
 import { LATER, type LevelWorld, type Program } from './world'
 
 /** The faults that meet an attempt to raise the level. Each resolves when it is over. */

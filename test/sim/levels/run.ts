@@ -6,8 +6,8 @@ import {
   onBrokenInvariant,
 } from '@cassiopeia/protocol'
 import { startCluster } from '@cassiopeia/server'
-import { LevelCore } from '../../../packages/server/src/cluster/topology/feature-level-core'
-import { Membership } from '../../../packages/server/src/cluster/topology/membership'
+import { LevelCore } from '../../../packages/kv/src/cluster/topology/feature-level-core'
+import { Membership } from '../../../packages/kv/src/cluster/topology/membership'
 import { all, replace } from '../planted/planted-bug'
 import { LevelCheckers } from './checkers'
 import { FAULTS, loseVoters } from './faults'

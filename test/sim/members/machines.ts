@@ -7,8 +7,8 @@ import {
   startCluster,
   startNode,
 } from '@cassiopeia/server'
+import { LaneCluster } from '../../../packages/kv/test/lanes/lane-cluster'
 import { SimulatedCluster as Source } from '../../../packages/server/src/testing/simulated-cluster'
-import { LaneCluster } from '../../../packages/server/test/lanes/lane-cluster'
 import { datacentersOfNodes, type PlannedSites } from '../datacenters/layout'
 import type { Plan } from '../plan'
 

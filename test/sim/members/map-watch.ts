@@ -8,7 +8,7 @@ import {
   type MapChange,
 } from '@cassiopeia/protocol'
 import type { Node, SimulatedCluster } from '@cassiopeia/server'
-import { crowdedRack } from '../../../packages/server/test/cluster/members/rack-check'
+import { crowdedRack } from '../../../packages/kv/test/cluster/members/rack-check'
 import { nodeName } from '../faults'
 import { storeOf } from '../node-gauges'
 

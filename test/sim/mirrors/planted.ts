@@ -1,8 +1,8 @@
+import { Freshness } from '../../../packages/kv/src/replication/watch/freshness'
 import { ChangeReader } from '../../../packages/mirror/src/change-reader'
 import { Entries } from '../../../packages/mirror/src/entries'
 import { MirrorCore } from '../../../packages/mirror/src/mirror-core'
 import { MirrorDriver } from '../../../packages/mirror/src/mirror-driver'
-import { Freshness } from '../../../packages/server/src/replication/watch/freshness'
 import { replace, replaceGetter } from '../planted/planted-bug'
 
 // biome-ignore lint/suspicious/noExplicitAny: bugs reach into private fields

@@ -9,8 +9,8 @@
  */
 import { KeyedRandom } from '@cassiopeia/env'
 import { onBrokenInvariant } from '@cassiopeia/protocol'
+import { connectClient, withCluster } from '../../../packages/kv/test/node/support'
 import type { SimulatedCluster } from '../../../packages/server/src'
-import { connectClient, withCluster } from '../../../packages/server/test/node/support'
 import { pick } from '../protocols/command-patterns'
 import { type Answer, CallError, RedisClient } from '../protocols/redis-client'
 import { type Call, judge, type Made, ownErrorOf, requestsOf, resultOf } from './calls'

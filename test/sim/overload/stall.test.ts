@@ -1,6 +1,6 @@
 import type { ClientOptions } from '@cassiopeia/client'
 import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
-import { DeadlineWheel } from '../../../packages/server/src/replication/coordinator/deadline-wheel'
+import { DeadlineWheel } from '../../../packages/kv/src/replication/coordinator/deadline-wheel'
 import { chooseSeed, testSeeds } from '../../seed'
 import { byTier } from '../../tiers'
 import { sdkDoor } from './doors'

@@ -1,5 +1,5 @@
 /** Self-repair beside moves, lanes, datacenters and full disks. */
-import { partsOf } from '../../../packages/server/test/replication/transactions/internals'
+import { partsOf } from '../../../packages/kv/test/replication/transactions/internals'
 import { deepTest } from '../../tiers'
 import { Stage } from './stage'
 

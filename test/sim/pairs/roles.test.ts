@@ -1,7 +1,7 @@
 /** A revoked role beside self-repair, lanes, moves and full disks. */
 import { SECRET } from '../../../packages/backup/test/restore/world'
-import { Authority } from '../../../packages/server/src/cluster/topology/authority'
-import type { LaneClusterOptions } from '../../../packages/server/test/lanes/lane-cluster'
+import { Authority } from '../../../packages/kv/src/cluster/topology/authority'
+import type { LaneClusterOptions } from '../../../packages/kv/test/lanes/lane-cluster'
 import { deepTest } from '../../tiers'
 import { putBack } from '../damage/damages'
 import { Stage } from './stage'

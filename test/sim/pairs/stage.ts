@@ -7,11 +7,8 @@ import {
   type MembersRequest,
 } from '@cassiopeia/protocol'
 import { Site } from '../../../packages/backup/test/restore/world'
-import { MapExchange } from '../../../packages/server/src/cluster/topology/map-exchange'
-import {
-  LaneCluster,
-  type LaneClusterOptions,
-} from '../../../packages/server/test/lanes/lane-cluster'
+import { MapExchange } from '../../../packages/kv/src/cluster/topology/map-exchange'
+import { LaneCluster, type LaneClusterOptions } from '../../../packages/kv/test/lanes/lane-cluster'
 import { chooseSeed } from '../../seed'
 import { type Copy, copyOf, putBack } from '../damage/damages'
 import { MachineRules } from '../lanes/machine-rules'

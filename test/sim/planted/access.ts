@@ -1,16 +1,16 @@
 import { Security } from '../../../packages/client/src/connection/security'
+import { Visitor } from '../../../packages/kv/src/base/transport/acceptor'
+import { CertificateTrust } from '../../../packages/kv/src/base/transport/certificate-trust'
+import { NodeTls } from '../../../packages/kv/src/base/transport/node-tls'
+import { PeerLink } from '../../../packages/kv/src/base/transport/peer-link'
+import { AccessCalls } from '../../../packages/kv/src/cluster/access/access-calls'
+import { AccessControl } from '../../../packages/kv/src/cluster/access/access-control'
+import { UserDirectory } from '../../../packages/kv/src/cluster/access/authorization'
+import { Login } from '../../../packages/kv/src/cluster/access/login'
+import { PasswordGuard } from '../../../packages/kv/src/cluster/access/password-guard'
+import { ConnectionSlot } from '../../../packages/kv/src/cluster/access/user-quotas'
 import { Permissions } from '../../../packages/protocol/src/access/permissions'
 import { AcceptorHandshake, DiallerHandshake } from '../../../packages/protocol/src/wire/handshake'
-import { Visitor } from '../../../packages/server/src/base/transport/acceptor'
-import { CertificateTrust } from '../../../packages/server/src/base/transport/certificate-trust'
-import { NodeTls } from '../../../packages/server/src/base/transport/node-tls'
-import { PeerLink } from '../../../packages/server/src/base/transport/peer-link'
-import { AccessCalls } from '../../../packages/server/src/cluster/access/access-calls'
-import { AccessControl } from '../../../packages/server/src/cluster/access/access-control'
-import { UserDirectory } from '../../../packages/server/src/cluster/access/authorization'
-import { Login } from '../../../packages/server/src/cluster/access/login'
-import { PasswordGuard } from '../../../packages/server/src/cluster/access/password-guard'
-import { ConnectionSlot } from '../../../packages/server/src/cluster/access/user-quotas'
 import { all, type PlantedBug, replace } from './planted-bug'
 import { ROLE_BUGS, restoreWithoutWideGrants } from './roles'
 
@@ -139,7 +139,7 @@ export const ACCESS_WORLD_BUGS: readonly AccessBug[] = [
   },
 ]
 
-const PEER_CERTIFICATES = 'packages/server/test/cluster/members/peer-certificates'
+const PEER_CERTIFICATES = 'packages/kv/test/cluster/members/peer-certificates'
 
 /** The same for `npm run simulate:sensitivity`, and some that only scenarios show. */
 export const ACCESS_BUGS: readonly PlantedBug[] = [
@@ -180,19 +180,19 @@ export const ACCESS_BUGS: readonly PlantedBug[] = [
   {
     name: 'access: a remembered password is accepted while guesses are in progress',
     rig: 'tests',
-    suites: ['packages/server/test/cluster/access/password-guard'],
+    suites: ['packages/kv/test/cluster/access/password-guard'],
     plant: () => replace(PasswordGuard, 'mayUseShortcuts', () => () => true),
   },
   {
     name: 'access: a host that has sent the right password waits behind guesses again',
     rig: 'tests',
-    suites: ['packages/server/test/cluster/access/password-guard'],
+    suites: ['packages/kv/test/cluster/access/password-guard'],
     plant: () => replace(PasswordGuard, 'mayUseShortcuts', () => () => false),
   },
   {
     name: 'access: a closed connection still counts for its user',
     rig: 'tests',
-    suites: ['packages/server/test/cluster/access/user-quotas'],
+    suites: ['packages/kv/test/cluster/access/user-quotas'],
     plant: () => replace(ConnectionSlot, 'close', () => () => {}),
   },
   {
@@ -205,7 +205,7 @@ export const ACCESS_BUGS: readonly PlantedBug[] = [
   {
     name: 'access: each attempt of a change of users gets its own id',
     rig: 'tests',
-    suites: ['packages/server/test/cluster/access/edit-once'],
+    suites: ['packages/kv/test/cluster/access/edit-once'],
     plant: () =>
       replace(
         AccessCalls,

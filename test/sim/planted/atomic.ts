@@ -6,33 +6,27 @@ import {
   stampText,
   WriteMode,
 } from '@cassiopeia/protocol'
-import { PeerLink } from '../../../packages/server/src/base/transport/peer-link'
-import { ReadRepairs } from '../../../packages/server/src/replication/coordinator/read-repairs'
-import {
-  WriteCore,
-  WriteStep,
-} from '../../../packages/server/src/replication/coordinator/write-core'
-import { SerialReplica } from '../../../packages/server/src/replication/paxos/acceptor/serial-replica'
-import type { Task } from '../../../packages/server/src/replication/paxos/operations/advance'
+import { PeerLink } from '../../../packages/kv/src/base/transport/peer-link'
+import { ReadRepairs } from '../../../packages/kv/src/replication/coordinator/read-repairs'
+import { WriteCore, WriteStep } from '../../../packages/kv/src/replication/coordinator/write-core'
+import { SerialReplica } from '../../../packages/kv/src/replication/paxos/acceptor/serial-replica'
+import type { Task } from '../../../packages/kv/src/replication/paxos/operations/advance'
 import {
   type LastCell,
   LastCells,
-} from '../../../packages/server/src/replication/paxos/proposer/last-cells'
-import { Tally } from '../../../packages/server/src/replication/paxos/proposer/phase'
-import { SerialCoordinator } from '../../../packages/server/src/replication/paxos/proposer/serial-coordinator'
-import { SerialService } from '../../../packages/server/src/replication/paxos/serial-service'
+} from '../../../packages/kv/src/replication/paxos/proposer/last-cells'
+import { Tally } from '../../../packages/kv/src/replication/paxos/proposer/phase'
+import { SerialCoordinator } from '../../../packages/kv/src/replication/paxos/proposer/serial-coordinator'
+import { SerialService } from '../../../packages/kv/src/replication/paxos/serial-service'
 import {
   type Step,
   type StepSink,
   TAKEN,
-} from '../../../packages/server/src/replication/paxos/steps/step'
-import { MovedPromises } from '../../../packages/server/src/replication/repair/moved-promises'
-import { LocalReplica } from '../../../packages/server/src/replication/replica/local-replica'
-import { PromiseLog } from '../../../packages/server/src/replication/replica/promise-log'
-import {
-  type OpenPromise,
-  Promises,
-} from '../../../packages/server/src/replication/replica/promises'
+} from '../../../packages/kv/src/replication/paxos/steps/step'
+import { MovedPromises } from '../../../packages/kv/src/replication/repair/moved-promises'
+import { LocalReplica } from '../../../packages/kv/src/replication/replica/local-replica'
+import { PromiseLog } from '../../../packages/kv/src/replication/replica/promise-log'
+import { type OpenPromise, Promises } from '../../../packages/kv/src/replication/replica/promises'
 import { type PlantedBug, replace, replaceGetter } from './planted-bug'
 
 const RULES = ['linearizable']
@@ -49,14 +43,14 @@ export const ATOMIC_BUGS: readonly PlantedBug[] = [
     // Seeds show it too seldom: a replica must restart between the two halves of a round.
     rig: 'tests',
     name: 'a promise is not kept over a restart',
-    suites: ['packages/server/test/replication/replica/promise-log'],
+    suites: ['packages/kv/test/replication/replica/promise-log'],
     plant: () => replace(PromiseLog, 'keep', () => async () => {}),
   },
   {
     // Seeds show it too seldom: the power must fail within one sync.
     rig: 'tests',
     name: 'a step is answered before its promise is durable',
-    suites: ['packages/server/test/replication/paxos/acceptor/serial-replica'],
+    suites: ['packages/kv/test/replication/paxos/acceptor/serial-replica'],
     plant: () =>
       replace(SerialReplica, 'afterKept', () => (kept: Promise<void>, step: { onKept(): void }) => {
         kept.catch(() => {})
@@ -67,7 +61,7 @@ export const ATOMIC_BUGS: readonly PlantedBug[] = [
     // It only costs time.
     rig: 'tests',
     name: 'a silent replica keeps its place, and a spare one answers each step late',
-    suites: ['packages/server/test/replication/paxos/proposer/hedges'],
+    suites: ['packages/kv/test/replication/paxos/proposer/hedges'],
     tests: 'falls silent',
     plant: () => replaceGetter(PeerLink, 'unusualMs', () => () => 0),
   },
@@ -76,7 +70,7 @@ export const ATOMIC_BUGS: readonly PlantedBug[] = [
     // prevents, and the earlier one's accept must arrive late in the later round.
     rig: 'tests',
     name: 'a promise is lifted by time',
-    suites: ['packages/server/test/replication/paxos/acceptor/serial-replica'],
+    suites: ['packages/kv/test/replication/paxos/acceptor/serial-replica'],
     plant: () =>
       replace(
         Promises,
@@ -94,7 +88,7 @@ export const ATOMIC_BUGS: readonly PlantedBug[] = [
     // Seeds show it too seldom: it must fall between the two halves of a round.
     rig: 'tests',
     name: 'hints and repair ignore promises',
-    suites: ['packages/server/test/replication/paxos/promised'],
+    suites: ['packages/kv/test/replication/paxos/promised'],
     plant: () =>
       replace(
         LocalReplica,
@@ -115,14 +109,14 @@ export const ATOMIC_BUGS: readonly PlantedBug[] = [
     // A whole cluster shows it too seldom: clocks must differ by more than a move takes.
     rig: 'tests',
     name: 'promises stay behind when replicas change',
-    suites: ['packages/server/test/replication/paxos/moved-promises'],
+    suites: ['packages/kv/test/replication/paxos/moved-promises'],
     plant: () => replace(MovedPromises, 'handOver', () => async () => {}),
   },
   {
     // Seeds find it too seldom: after a move, another node must decide below the remembered ballot.
     rig: 'tests',
     name: 'promises stay behind, and a remembered ballot is used with other replicas',
-    suites: ['packages/server/test/replication/paxos/moved-promises'],
+    suites: ['packages/kv/test/replication/paxos/moved-promises'],
     tests: 'remembers a ballot',
     plant: () => {
       const back = replace(MovedPromises, 'handOver', () => async () => {})
@@ -219,14 +213,14 @@ export const ATOMIC_BUGS: readonly PlantedBug[] = [
     // Seeds show it too seldom: an operation must have been done on the write meanwhile.
     rig: 'tests',
     name: 'a plain write that meets an atomic one is only stamped again',
-    suites: ['packages/server/test/replication/coordinator/write-core'],
+    suites: ['packages/kv/test/replication/coordinator/write-core'],
     plant: () => replace(WriteCore, 'judgeConflict', () => () => WriteStep.restamp),
   },
   {
     // Seeds show it too seldom: three rounds must meet.
     rig: 'tests',
     name: 'a plain read settles what no majority has decided on',
-    suites: ['packages/server/test/node/atomic'],
+    suites: ['packages/kv/test/node/atomic'],
     plant: () => replace(ReadRepairs, 'isContended', () => () => false),
   },
 ]

@@ -1,4 +1,4 @@
-import { AutopilotCore } from '../../../packages/server/src/cluster/members/autopilot/autopilot-core'
+import { AutopilotCore } from '../../../packages/kv/src/cluster/members/autopilot/autopilot-core'
 import type { Plan } from '../plan'
 import { around, type ClusterBug, type PlantedBug } from './planted-bug'
 
@@ -40,7 +40,7 @@ export const AUTOPILOT_BUGS: readonly PlantedBug[] = [
     // A leader that wakes usually steps down, or finds all nodes away. Both hide the bug.
     rig: 'tests',
     name: "autopilot: the leader's pause counts as a node's silence",
-    suites: ['packages/server/test/cluster/members/autopilot/autopilot-core'],
+    suites: ['packages/kv/test/cluster/members/autopilot/autopilot-core'],
     plant: around(AutopilotCore, 'hasLostTrack', () => false),
   },
   {

@@ -1,10 +1,10 @@
-import { ClockCheck } from '../../../packages/server/src/base/clock/clock-check'
-import type { ClockSlew } from '../../../packages/server/src/base/clock/clock-slew'
-import { ClockWatch } from '../../../packages/server/src/base/clock/clock-watch'
-import { HybridClock } from '../../../packages/server/src/base/clock/hybrid-clock'
-import { Stamper } from '../../../packages/server/src/base/clock/stamper'
-import { ClientSession } from '../../../packages/server/src/protocols/native/client-session'
-import { ReplicaService } from '../../../packages/server/src/replication/replica/replica-service'
+import { ClockCheck } from '../../../packages/kv/src/base/clock/clock-check'
+import type { ClockSlew } from '../../../packages/kv/src/base/clock/clock-slew'
+import { ClockWatch } from '../../../packages/kv/src/base/clock/clock-watch'
+import { HybridClock } from '../../../packages/kv/src/base/clock/hybrid-clock'
+import { Stamper } from '../../../packages/kv/src/base/clock/stamper'
+import { ClientSession } from '../../../packages/kv/src/protocols/native/client-session'
+import { ReplicaService } from '../../../packages/kv/src/replication/replica/replica-service'
 import { all, LOST, type PlantedBug, replace } from './planted-bug'
 
 /** Does what it did, and says nothing. */
@@ -56,17 +56,14 @@ export const CLOCK_BUGS: readonly PlantedBug[] = [
     // No clock of the simulation is as far ahead as nodes tolerate, ten seconds.
     rig: 'tests',
     name: 'stamps far ahead of the clock are accepted',
-    suites: [
-      'packages/server/test/base/clock/hybrid-clock',
-      'packages/server/test/node/wrong-clock',
-    ],
+    suites: ['packages/kv/test/base/clock/hybrid-clock', 'packages/kv/test/node/wrong-clock'],
     plant: () => replace(HybridClock, 'isTooFarAhead', () => () => false),
   },
   {
     // Seeds seldom let two clocks jump just before an attempt is lost.
     rig: 'tests',
     name: 'stamps follow a jump that a single peer confirms',
-    suites: ['packages/server/test/node/clock-jump'],
+    suites: ['packages/kv/test/node/clock-jump'],
     tests: 'a minority of 5',
     plant: () =>
       replace(
@@ -97,7 +94,7 @@ export const CLOCK_BUGS: readonly PlantedBug[] = [
     // A cluster hides it: cutoffs follow the stamp time, which ignores a wall clock that is wrong.
     rig: 'tests',
     name: 'a node whose clock is ahead closes partitions to writes by it',
-    suites: ['packages/server/test/replication/repair/far-cutoff'],
+    suites: ['packages/kv/test/replication/repair/far-cutoff'],
     plant: () => replace(Stamper, 'mayClose', () => () => true),
   },
   {

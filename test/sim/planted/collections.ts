@@ -1,13 +1,13 @@
 import { ChangeList, Generation, Header, HeaderValue } from '@cassiopeia/collections'
 import { ConsistencyLevel, NO_STAMP } from '@cassiopeia/protocol'
-import { ElementReader } from '../../../packages/server/src/replication/headers/element-reader'
-import { ElementSession } from '../../../packages/server/src/replication/headers/element-session'
-import { ElementWriter } from '../../../packages/server/src/replication/headers/element-writer'
-import { GenerationMemory } from '../../../packages/server/src/replication/headers/generation-memory'
-import { Headers } from '../../../packages/server/src/replication/headers/headers'
-import { KnownElements } from '../../../packages/server/src/replication/headers/known-elements'
-import { SoleReplica } from '../../../packages/server/src/replication/paxos/proposer/sole-replica'
-import { TransactionKeys } from '../../../packages/server/src/services/keys/transaction-keys'
+import { ElementReader } from '../../../packages/kv/src/replication/headers/element-reader'
+import { ElementSession } from '../../../packages/kv/src/replication/headers/element-session'
+import { ElementWriter } from '../../../packages/kv/src/replication/headers/element-writer'
+import { GenerationMemory } from '../../../packages/kv/src/replication/headers/generation-memory'
+import { Headers } from '../../../packages/kv/src/replication/headers/headers'
+import { KnownElements } from '../../../packages/kv/src/replication/headers/known-elements'
+import { SoleReplica } from '../../../packages/kv/src/replication/paxos/proposer/sole-replica'
+import { TransactionKeys } from '../../../packages/kv/src/services/keys/transaction-keys'
 import { type PlantedBug, replace } from './planted-bug'
 
 // biome-ignore lint/suspicious/noExplicitAny: bugs reach into private members
@@ -21,7 +21,7 @@ function bySeeds(name: string, seedsMax: number, plant: () => () => void): Plant
 
 /** A schedule finds a bug sooner than seeds do. */
 function byTests(name: string, plant: () => () => void): PlantedBug {
-  const suites = ['packages/server/test/replication/headers/schedules']
+  const suites = ['packages/kv/test/replication/headers/schedules']
   return { rig: 'tests', name, suites, plant }
 }
 

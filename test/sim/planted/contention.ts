@@ -1,21 +1,15 @@
 import { CassioError, editLine, type LineEdit } from '@cassiopeia/protocol'
 import { SharedLine } from '../../../packages/client/src/coordination/shared-line'
-import {
-  type Chain,
-  ChangeChains,
-} from '../../../packages/server/src/protocols/redis/change-chains'
-import { KnownReplies } from '../../../packages/server/src/protocols/redis/known-replies'
-import { ReplyOrder } from '../../../packages/server/src/protocols/redis/protocol/reply-order'
-import {
-  type ForwardedCall,
-  Forwarder,
-} from '../../../packages/server/src/replication/paxos/forwarder'
-import { RecordSlots } from '../../../packages/server/src/replication/transactions/record-slots'
-import type { Batch } from '../../../packages/server/src/replication/transactions/transaction-batches'
-import { TransactionCoordinator } from '../../../packages/server/src/replication/transactions/transaction-coordinator'
-import type { Job } from '../../../packages/server/src/replication/transactions/transaction-job'
-import { KeyService } from '../../../packages/server/src/services/keys/key-service'
-import { TransactionKeys } from '../../../packages/server/src/services/keys/transaction-keys'
+import { type ForwardedCall, Forwarder } from '../../../packages/kv/src/replication/paxos/forwarder'
+import { RecordSlots } from '../../../packages/kv/src/replication/transactions/record-slots'
+import type { Batch } from '../../../packages/kv/src/replication/transactions/transaction-batches'
+import { TransactionCoordinator } from '../../../packages/kv/src/replication/transactions/transaction-coordinator'
+import type { Job } from '../../../packages/kv/src/replication/transactions/transaction-job'
+import { KeyService } from '../../../packages/kv/src/services/keys/key-service'
+import { TransactionKeys } from '../../../packages/kv/src/services/keys/transaction-keys'
+import { type Chain, ChangeChains } from '../../../packages/redis/src/change-chains'
+import { KnownReplies } from '../../../packages/redis/src/known-replies'
+import { ReplyOrder } from '../../../packages/redis/src/protocol/reply-order'
 import { type PlantedBug, replace } from './planted-bug'
 
 /** Bugs that show when clients of several nodes contend for keys. */
@@ -24,7 +18,7 @@ export const CONTENTION_BUGS: readonly PlantedBug[] = [
     // Seeds show it too seldom: a transfer must break one lock of an audit and get ahead of it.
     rig: 'tests',
     name: 'a transaction that only reads trusts its locks without asking its record',
-    suites: ['packages/server/test/replication/transactions/large-readers'],
+    suites: ['packages/kv/test/replication/transactions/large-readers'],
     tests: 'locks are broken',
     plant: () => replace(RecordSlots, 'hasKeptLocks', () => async () => true),
   },
@@ -74,7 +68,7 @@ export const CONTENTION_BUGS: readonly PlantedBug[] = [
     // Few seeds make the log of their pipelines a large collection.
     rig: 'tests',
     name: 'a known reply is given though its collection has changed',
-    suites: ['packages/server/test/protocols/redis/known-replies'],
+    suites: ['packages/redis/test/known-replies'],
     plant: () =>
       replace(
         KnownReplies,
@@ -108,7 +102,7 @@ export const CONTENTION_BUGS: readonly PlantedBug[] = [
     // Seeds show it too seldom: few runs have answers that fill a link of nodes.
     rig: 'tests',
     name: 'a command whose answer cannot be passed back is reported as not applied',
-    suites: ['packages/server/test/protocols/redis/forwarding'],
+    suites: ['packages/redis/test/forwarding'],
     tests: 'no script that counts',
     seedsFactor: 1,
     plant: () =>

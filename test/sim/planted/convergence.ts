@@ -1,3 +1,22 @@
+import type { Coordination } from '../../../packages/kv/src/replication/coordinator/coordination'
+import type { WriteOperation } from '../../../packages/kv/src/replication/coordinator/operation'
+import { WriteCore } from '../../../packages/kv/src/replication/coordinator/write-core'
+import { WriteFailures } from '../../../packages/kv/src/replication/coordinator/write-failures'
+import { HintTransport } from '../../../packages/kv/src/replication/hints/hint-transport'
+import {
+  AntiEntropy,
+  type AntiEntropyParts,
+} from '../../../packages/kv/src/replication/repair/anti-entropy'
+import { CellCopier } from '../../../packages/kv/src/replication/repair/cell-copier'
+import { WholeComparison } from '../../../packages/kv/src/replication/repair/compat/whole-comparison'
+import { DigestReader } from '../../../packages/kv/src/replication/repair/digest-reader'
+import { LocalRepairPeer } from '../../../packages/kv/src/replication/repair/local-repair-peer'
+import { PagedComparison } from '../../../packages/kv/src/replication/repair/paged-comparison'
+import { RepairState } from '../../../packages/kv/src/replication/repair/repair-state'
+import {
+  CutoffVerdict,
+  RepairCutoffs,
+} from '../../../packages/kv/src/replication/replica/repair-cutoffs'
 import {
   CELL_STAMP_AT,
   ReplicaOutcome,
@@ -5,25 +24,6 @@ import {
   stampMs,
   WriteMode,
 } from '../../../packages/protocol/src'
-import type { Coordination } from '../../../packages/server/src/replication/coordinator/coordination'
-import type { WriteOperation } from '../../../packages/server/src/replication/coordinator/operation'
-import { WriteCore } from '../../../packages/server/src/replication/coordinator/write-core'
-import { WriteFailures } from '../../../packages/server/src/replication/coordinator/write-failures'
-import { HintTransport } from '../../../packages/server/src/replication/hints/hint-transport'
-import {
-  AntiEntropy,
-  type AntiEntropyParts,
-} from '../../../packages/server/src/replication/repair/anti-entropy'
-import { CellCopier } from '../../../packages/server/src/replication/repair/cell-copier'
-import { WholeComparison } from '../../../packages/server/src/replication/repair/compat/whole-comparison'
-import { DigestReader } from '../../../packages/server/src/replication/repair/digest-reader'
-import { LocalRepairPeer } from '../../../packages/server/src/replication/repair/local-repair-peer'
-import { PagedComparison } from '../../../packages/server/src/replication/repair/paged-comparison'
-import { RepairState } from '../../../packages/server/src/replication/repair/repair-state'
-import {
-  CutoffVerdict,
-  RepairCutoffs,
-} from '../../../packages/server/src/replication/replica/repair-cutoffs'
 import { DigestBuilder } from '../../../packages/storage/src/digest/digest-builder'
 import { Digester } from '../../../packages/storage/src/engine/digester'
 import { Scanner, type ScannerParts } from '../../../packages/storage/src/engine/scan/scanner'
@@ -160,7 +160,7 @@ export const CONVERGENCE_BUGS: readonly PlantedBug[] = [
   {
     name: 'a joiner takes over the proof before it copies',
     rig: 'tests',
-    suites: ['packages/server/test/replication/repair/partial-repair'],
+    suites: ['packages/kv/test/replication/repair/partial-repair'],
     tests: 'a disk was replaced',
     plant: () =>
       replace(
@@ -176,7 +176,7 @@ export const CONVERGENCE_BUGS: readonly PlantedBug[] = [
   {
     name: 'hints pass the repair cutoffs',
     rig: 'tests',
-    suites: ['packages/server/test/replication/repair/agreement'],
+    suites: ['packages/kv/test/replication/repair/agreement'],
     seedsFactor: 8,
     plant: () =>
       replace(
@@ -191,7 +191,7 @@ export const CONVERGENCE_BUGS: readonly PlantedBug[] = [
   {
     name: 'a replica is taken for prepared before its repair cutoff is on the disk',
     rig: 'tests',
-    suites: ['packages/server/test/replication/repair/agreement'],
+    suites: ['packages/kv/test/replication/repair/agreement'],
     seedsFactor: 8,
     plant: () =>
       replace(LocalRepairPeer, 'prepare', () => () => Promise.resolve({ prepared: true })),
@@ -199,7 +199,7 @@ export const CONVERGENCE_BUGS: readonly PlantedBug[] = [
   {
     name: 'a partition verified at a date to come is not due before it',
     rig: 'tests',
-    suites: ['packages/server/test/node/convergence'],
+    suites: ['packages/kv/test/node/convergence'],
     tests: 'they still are',
     plant: () =>
       replace(
@@ -215,7 +215,7 @@ export const CONVERGENCE_BUGS: readonly PlantedBug[] = [
   {
     name: 'replicas are compared by stamps as to what has expired',
     rig: 'tests',
-    suites: ['packages/server/test/node/convergence'],
+    suites: ['packages/kv/test/node/convergence'],
     tests: 'forgot it',
     plant: () =>
       replace(
@@ -248,7 +248,7 @@ export const CONVERGENCE_BUGS: readonly PlantedBug[] = [
   {
     name: 'a write that is refused without effect leaves a hint all the same',
     rig: 'tests',
-    suites: ['packages/server/test/node/convergence'],
+    suites: ['packages/kv/test/node/convergence'],
     tests: 'all replicas are too busy',
     plant: () =>
       replace(

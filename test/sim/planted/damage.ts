@@ -1,4 +1,4 @@
-import { DiskMark } from '../../../packages/server/src/cluster/topology/disk-mark'
+import { DiskMark } from '../../../packages/kv/src/cluster/topology/disk-mark'
 import { StoreEngine } from '../../../packages/storage/src/engine/store-engine'
 import { Watermarks } from '../../../packages/storage/src/watermarks'
 import { type PlantedBug, replace } from './planted-bug'

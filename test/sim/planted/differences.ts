@@ -1,14 +1,14 @@
-import { SerialReplica } from '../../../packages/server/src/replication/paxos/acceptor/serial-replica'
-import { Vote } from '../../../packages/server/src/replication/paxos/proposer/phase'
+import { SerialReplica } from '../../../packages/kv/src/replication/paxos/acceptor/serial-replica'
+import { Vote } from '../../../packages/kv/src/replication/paxos/proposer/phase'
 import {
   type Step,
   type StepAnswer,
   TAKEN,
-} from '../../../packages/server/src/replication/paxos/steps/step'
+} from '../../../packages/kv/src/replication/paxos/steps/step'
 import { type PlantedBug, replace } from './planted-bug'
 
-const ROUNDS = 'packages/server/test/replication/paxos/counters'
-const CHANGES = 'packages/server/test/replication/paxos/steps/small-changes'
+const ROUNDS = 'packages/kv/test/replication/paxos/counters'
+const CHANGES = 'packages/kv/test/replication/paxos/steps/small-changes'
 
 /** Bugs of cells that travel as a stamp or as a difference. Most seeds have no such cells. */
 export const DIFFERENCE_BUGS: readonly PlantedBug[] = [

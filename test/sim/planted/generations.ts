@@ -1,9 +1,9 @@
-import { GenerationEraser } from '../../../packages/server/src/services/collections/generation-eraser'
-import { GenerationJudge } from '../../../packages/server/src/services/collections/generation-judge'
-import { TransactionKeys } from '../../../packages/server/src/services/keys/transaction-keys'
+import { GenerationEraser } from '../../../packages/kv/src/services/collections/generation-eraser'
+import { GenerationJudge } from '../../../packages/kv/src/services/collections/generation-judge'
+import { TransactionKeys } from '../../../packages/kv/src/services/keys/transaction-keys'
 import { type PlantedBug, replace } from './planted-bug'
 
-const FOLDER = 'packages/server/test/services/collections'
+const FOLDER = 'packages/kv/test/services/collections'
 const IN_JUDGE = { rig: 'tests', suites: [`${FOLDER}/generation-judge`] } as const
 
 /** Bugs in the removal of dead generations. */

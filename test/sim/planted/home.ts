@@ -1,19 +1,19 @@
-import { ElementSession } from '../../../packages/server/src/replication/headers/element-session'
-import { OutsideReplicas } from '../../../packages/server/src/replication/paxos/home/outside-replicas'
-import { ContendedLockQueue } from '../../../packages/server/src/replication/paxos/proposer/contended-lock-queue'
-import { SerialService } from '../../../packages/server/src/replication/paxos/serial-service'
-import { TripTimes } from '../../../packages/server/src/replication/paxos/steps/trip-times'
-import { PlainGuard } from '../../../packages/server/src/replication/replica/plain-guard'
-import { TransactionCoordinator } from '../../../packages/server/src/replication/transactions/transaction-coordinator'
+import { ElementSession } from '../../../packages/kv/src/replication/headers/element-session'
+import { OutsideReplicas } from '../../../packages/kv/src/replication/paxos/home/outside-replicas'
+import { ContendedLockQueue } from '../../../packages/kv/src/replication/paxos/proposer/contended-lock-queue'
+import { SerialService } from '../../../packages/kv/src/replication/paxos/serial-service'
+import { TripTimes } from '../../../packages/kv/src/replication/paxos/steps/trip-times'
+import { PlainGuard } from '../../../packages/kv/src/replication/replica/plain-guard'
+import { TransactionCoordinator } from '../../../packages/kv/src/replication/transactions/transaction-coordinator'
 import {
   type AwayTransaction,
   ForwardedTransactions,
-} from '../../../packages/server/src/services/keys/forwarded-transactions'
+} from '../../../packages/kv/src/services/keys/forwarded-transactions'
 import { type PlantedBug, replace, replaceGetter } from './planted-bug'
 
-const HOME = ['packages/server/test/replication/paxos/home/home']
-const WIDE_HOME = ['packages/server/test/replication/paxos/home/wide-home']
-const ADVISORY_LOCKS = ['packages/server/test/replication/paxos/proposer/contended-key-locks']
+const HOME = ['packages/kv/test/replication/paxos/home/home']
+const WIDE_HOME = ['packages/kv/test/replication/paxos/home/wide-home']
+const ADVISORY_LOCKS = ['packages/kv/test/replication/paxos/proposer/contended-key-locks']
 
 /** The three rules of `paxos/home/home.ts`, each left out. */
 export const withoutRule: Readonly<Record<1 | 2 | 3, PlantedBug['plant']>> = {

@@ -1,7 +1,7 @@
+import { MembersService } from '../../../packages/kv/src/cluster/members/members-service'
+import { KeyspaceRules } from '../../../packages/kv/src/replication/coordinator/keyspace-rules'
+import { BlockKeeper } from '../../../packages/kv/src/services/keyspaces/block-keeper'
 import { Permissions } from '../../../packages/protocol/src'
-import { MembersService } from '../../../packages/server/src/cluster/members/members-service'
-import { KeyspaceRules } from '../../../packages/server/src/replication/coordinator/keyspace-rules'
-import { BlockKeeper } from '../../../packages/server/src/services/keyspaces/block-keeper'
 import { type PlantedBug, replace } from './planted-bug'
 
 /** Bugs that let one keyspace reach into another. */
@@ -19,7 +19,7 @@ export const KEYSPACE_BUGS: readonly PlantedBug[] = [
     // The first attempt must arrive after the resent one, and after its caller's next edit.
     rig: 'tests',
     name: 'the refusal of a resent edit of keyspaces is not recorded',
-    suites: ['packages/server/test/cluster/members/refused-edits'],
+    suites: ['packages/kv/test/cluster/members/refused-edits'],
     tests: 'late first attempt',
     plant: () =>
       replace(
@@ -35,7 +35,7 @@ export const KEYSPACE_BUGS: readonly PlantedBug[] = [
     // The hint must outlast the purge and the next creation.
     rig: 'tests',
     name: 'a hint for a purged keyspace is stored in the next one with its number',
-    suites: ['packages/server/test/services/keyspaces/block-keeper'],
+    suites: ['packages/kv/test/services/keyspaces/block-keeper'],
     tests: 'a node was down',
     plant: () =>
       replace(

@@ -1,8 +1,8 @@
 import type { ClusterMember } from '@cassiopeia/protocol'
-import * as refusals from '../../../packages/server/src/cluster/members/plan/plan-refusals'
-import * as starts from '../../../packages/server/src/cluster/members/plan-lanes'
-import { MachineRule } from '../../../packages/server/src/cluster/members/rebalance/machine-rule'
-import { Machine } from '../../../packages/server/src/services/reports/machine'
+import * as refusals from '../../../packages/kv/src/cluster/members/plan/plan-refusals'
+import * as starts from '../../../packages/kv/src/cluster/members/plan-lanes'
+import { MachineRule } from '../../../packages/kv/src/cluster/members/rebalance/machine-rule'
+import { Machine } from '../../../packages/kv/src/services/reports/machine'
 import type { Plan } from '../plan'
 import { around, type PlantedBug, replaceStatic } from './planted-bug'
 

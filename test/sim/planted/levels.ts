@@ -6,13 +6,13 @@ import {
   MessageType,
   ReplicaOutcome,
 } from '@cassiopeia/protocol'
-import { LevelRaiser } from '../../../packages/server/src/cluster/members/feature-level-raiser'
-import type { ClusterView } from '../../../packages/server/src/cluster/topology/cluster-view'
+import { LevelRaiser } from '../../../packages/kv/src/cluster/members/feature-level-raiser'
+import type { ClusterView } from '../../../packages/kv/src/cluster/topology/cluster-view'
 import {
   type Announced,
   LevelCore,
-} from '../../../packages/server/src/cluster/topology/feature-level-core'
-import { ReplicaService } from '../../../packages/server/src/replication/replica/replica-service'
+} from '../../../packages/kv/src/cluster/topology/feature-level-core'
+import { ReplicaService } from '../../../packages/kv/src/replication/replica/replica-service'
 import { FEATURE_PREFIX } from '../levels/world'
 import { type PlantedBug, replace } from './planted-bug'
 

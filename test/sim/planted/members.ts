@@ -1,27 +1,27 @@
 import type { Disk } from '@cassiopeia/env'
+import { LevelRaiser } from '../../../packages/kv/src/cluster/members/feature-level-raiser'
+import { RackSpread } from '../../../packages/kv/src/cluster/members/rebalance/rack-spread'
+import { Authority } from '../../../packages/kv/src/cluster/topology/authority'
+import type { ClusterView } from '../../../packages/kv/src/cluster/topology/cluster-view'
+import { FoundingGuard } from '../../../packages/kv/src/cluster/topology/founding-guard'
+import { Joining } from '../../../packages/kv/src/cluster/topology/joining'
+import { MapStore } from '../../../packages/kv/src/cluster/topology/map-store'
+import { StartGate } from '../../../packages/kv/src/node/start-gate'
+import { Coordinator } from '../../../packages/kv/src/replication/coordinator/coordinator'
+import { Operation } from '../../../packages/kv/src/replication/coordinator/operation'
+import { WriteCore } from '../../../packages/kv/src/replication/coordinator/write-core'
+import { AntiEntropy } from '../../../packages/kv/src/replication/repair/anti-entropy'
+import { LocalRepairPeer } from '../../../packages/kv/src/replication/repair/local-repair-peer'
+import { RepairSession } from '../../../packages/kv/src/replication/repair/repair-session'
+import { RepairState } from '../../../packages/kv/src/replication/repair/repair-state'
+import { LocalReplica } from '../../../packages/kv/src/replication/replica/local-replica'
 import { ReplicaQuorum, type RowQuorum } from '../../../packages/protocol/src'
-import { LevelRaiser } from '../../../packages/server/src/cluster/members/feature-level-raiser'
-import { RackSpread } from '../../../packages/server/src/cluster/members/rebalance/rack-spread'
-import { Authority } from '../../../packages/server/src/cluster/topology/authority'
-import type { ClusterView } from '../../../packages/server/src/cluster/topology/cluster-view'
-import { FoundingGuard } from '../../../packages/server/src/cluster/topology/founding-guard'
-import { Joining } from '../../../packages/server/src/cluster/topology/joining'
-import { MapStore } from '../../../packages/server/src/cluster/topology/map-store'
-import { StartGate } from '../../../packages/server/src/node/start-gate'
-import { Coordinator } from '../../../packages/server/src/replication/coordinator/coordinator'
-import { Operation } from '../../../packages/server/src/replication/coordinator/operation'
-import { WriteCore } from '../../../packages/server/src/replication/coordinator/write-core'
-import { AntiEntropy } from '../../../packages/server/src/replication/repair/anti-entropy'
-import { LocalRepairPeer } from '../../../packages/server/src/replication/repair/local-repair-peer'
-import { RepairSession } from '../../../packages/server/src/replication/repair/repair-session'
-import { RepairState } from '../../../packages/server/src/replication/repair/repair-state'
-import { LocalReplica } from '../../../packages/server/src/replication/replica/local-replica'
 import { StoreEngine } from '../../../packages/storage/src/engine/store-engine'
 import type { Plan } from '../plan'
 import { all, LOST, type PlantedBug, replace, replaceGetter } from './planted-bug'
 
-const SALVAGE = ['packages/server/test/replication/repair/salvage']
-const DELETES = ['packages/server/test/replication/streaming/deletes']
+const SALVAGE = ['packages/kv/test/replication/repair/salvage']
+const DELETES = ['packages/kv/test/replication/streaming/deletes']
 
 /** The gate looks for some of these bugs, and large plans take half a minute. */
 const isSmall = ({ nodes, quietMs, kinds }: Plan) =>
@@ -109,7 +109,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
     // Seeds show it too seldom: what it has acknowledged is compared before the others go without it.
     rig: 'tests',
     name: 'a newcomer counts for writes while it still copies',
-    suites: ['packages/server/test/replication/streaming/mover'],
+    suites: ['packages/kv/test/replication/streaming/mover'],
     tests: 'does not stand in',
     plant: () =>
       replace(
@@ -126,7 +126,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
   {
     rig: 'tests',
     name: 'the answer of a newcomer’s own disk counts for a holder',
-    suites: ['packages/server/test/replication/streaming/mover'],
+    suites: ['packages/kv/test/replication/streaming/mover'],
     tests: 'does not stand in',
     plant: () => replaceGetter(Operation, 'ownReplica', () => () => 0),
   },
@@ -188,7 +188,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
     // Seeds show these two too seldom: the replicas must be lost in the middle of a round.
     rig: 'tests',
     name: 'the recovery of a lost home waits for a round to lift a promise',
-    suites: ['packages/server/test/replication/streaming/no-majority'],
+    suites: ['packages/kv/test/replication/streaming/no-majority'],
     tests: 'most of the home',
     seedsFactor: 1,
     plant: () => withStranded(false),
@@ -196,7 +196,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
   {
     rig: 'tests',
     name: 'copies pass a promise although rounds can end',
-    suites: ['packages/server/test/replication/streaming/late-rounds'],
+    suites: ['packages/kv/test/replication/streaming/late-rounds'],
     seedsFactor: 1,
     plant: () => withStranded(true),
   },
@@ -258,7 +258,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
   {
     rig: 'tests',
     name: 'members store a level before all have looked for reserved keys',
-    suites: ['packages/server/test/node/reserved-keys'],
+    suites: ['packages/kv/test/node/reserved-keys'],
     tests: 'hold the level back',
     plant: () =>
       replace(

@@ -1,19 +1,19 @@
 import { NodeConnection } from '../../../packages/client/src/connection/node-connection'
 import { Dispatcher } from '../../../packages/client/src/dispatch/dispatcher'
 import { NodeCapacity } from '../../../packages/client/src/dispatch/node-capacity'
-import { BusyReplicas } from '../../../packages/server/src/replication/coordinator/busy-replicas'
-import { Coordination } from '../../../packages/server/src/replication/coordinator/coordination'
-import { RequestGate } from '../../../packages/server/src/replication/coordinator/request-gate'
-import { WriteCoordinator } from '../../../packages/server/src/replication/coordinator/write-coordinator'
-import { StepSender } from '../../../packages/server/src/replication/paxos/steps/step-sender'
-import { AtomicShare } from '../../../packages/server/src/replication/replica/atomic-share'
+import { BusyReplicas } from '../../../packages/kv/src/replication/coordinator/busy-replicas'
+import { Coordination } from '../../../packages/kv/src/replication/coordinator/coordination'
+import { RequestGate } from '../../../packages/kv/src/replication/coordinator/request-gate'
+import { WriteCoordinator } from '../../../packages/kv/src/replication/coordinator/write-coordinator'
+import { StepSender } from '../../../packages/kv/src/replication/paxos/steps/step-sender'
+import { AtomicShare } from '../../../packages/kv/src/replication/replica/atomic-share'
 import { all, type PlantedBug, replace, replaceGetter } from './planted-bug'
 
 const STALL = { rig: 'tests', suites: ['test/sim/overload/stall'] } as const
 const OVERLOAD = { rig: 'tests', suites: ['test/sim/overload/overload'] } as const
 const BUSY = {
   rig: 'tests',
-  suites: ['packages/server/test/replication/coordinator/busy-replicas'],
+  suites: ['packages/kv/test/replication/coordinator/busy-replicas'],
 } as const
 
 /** Bugs that make a slow cluster do less than it can. */
@@ -102,7 +102,7 @@ export const OVERLOAD_BUGS: readonly PlantedBug[] = [
     // Few seeds of an overloaded cluster leave one node with little but the others' writes.
     rig: 'tests',
     name: "a node's work as a replica permits no refusals",
-    suites: ['packages/server/test/replication/coordinator/request-gate'],
+    suites: ['packages/kv/test/replication/coordinator/request-gate'],
     tests: 'works as a replica',
     plant: () => replace(RequestGate, 'countCells', () => () => undefined),
   },
@@ -137,7 +137,7 @@ export const OVERLOAD_BUGS: readonly PlantedBug[] = [
   },
   {
     rig: 'tests',
-    suites: ['packages/server/test/replication/paxos/steps/step-sender'],
+    suites: ['packages/kv/test/replication/paxos/steps/step-sender'],
     name: 'rounds send cells to a link that is full',
     tests: 'link is nearly full',
     plant: () =>

@@ -1,18 +1,18 @@
-import { WriteMode } from '../../../packages/protocol/src'
-import { Coordination } from '../../../packages/server/src/replication/coordinator/coordination'
-import { MutationCoordinator } from '../../../packages/server/src/replication/coordinator/mutation-coordinator'
+import { Coordination } from '../../../packages/kv/src/replication/coordinator/coordination'
+import { MutationCoordinator } from '../../../packages/kv/src/replication/coordinator/mutation-coordinator'
 import {
   MutationOperation,
   type Operation,
   SliceOperation,
-} from '../../../packages/server/src/replication/coordinator/operation'
-import { SliceCoordinator } from '../../../packages/server/src/replication/coordinator/slice-coordinator'
-import { SliceCore } from '../../../packages/server/src/replication/coordinator/slice-core'
-import { LocalReplica } from '../../../packages/server/src/replication/replica/local-replica'
+} from '../../../packages/kv/src/replication/coordinator/operation'
+import { SliceCoordinator } from '../../../packages/kv/src/replication/coordinator/slice-coordinator'
+import { SliceCore } from '../../../packages/kv/src/replication/coordinator/slice-core'
+import { LocalReplica } from '../../../packages/kv/src/replication/replica/local-replica'
+import { WriteMode } from '../../../packages/protocol/src'
 import { replace, replaceGetter, type TestedBug } from './planted-bug'
 import { withOneLess } from './quorums'
 
-const FOLDER = 'packages/server/test/replication/coordinator'
+const FOLDER = 'packages/kv/test/replication/coordinator'
 const SCENARIOS = { rig: 'tests', suites: [`${FOLDER}/partitions`] } as const
 const FAULTS = { rig: 'tests', suites: [`${FOLDER}/partition-faults`], seedsFactor: 3 } as const
 

@@ -1,6 +1,6 @@
+import { ReadOperation } from '../../../packages/kv/src/replication/coordinator/operation'
+import { ReadCore, ReadStep } from '../../../packages/kv/src/replication/coordinator/read-core'
 import { CellFlag, type RowQuorum } from '../../../packages/protocol/src'
-import { ReadOperation } from '../../../packages/server/src/replication/coordinator/operation'
-import { ReadCore, ReadStep } from '../../../packages/server/src/replication/coordinator/read-core'
 import { withSmallerQuorum } from './partitions'
 import { type ClusterBug, LOST, replace } from './planted-bug'
 import { withOneLess } from './quorums'

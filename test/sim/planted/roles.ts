@@ -1,8 +1,8 @@
 import { type AccessEdit, EVERY_KEYSPACE, type User } from '@cassiopeia/protocol'
-import { AccessCalls } from '../../../packages/server/src/cluster/access/access-calls'
-import { UserDirectory } from '../../../packages/server/src/cluster/access/authorization'
-import * as edits from '../../../packages/server/src/cluster/access/edit-access'
-import * as rules from '../../../packages/server/src/cluster/access/role-rules'
+import { AccessCalls } from '../../../packages/kv/src/cluster/access/access-calls'
+import { UserDirectory } from '../../../packages/kv/src/cluster/access/authorization'
+import * as edits from '../../../packages/kv/src/cluster/access/edit-access'
+import * as rules from '../../../packages/kv/src/cluster/access/role-rules'
 import { all, replace, replaceStatic } from './planted-bug'
 
 /** Lets the leader accept the edits that `checkRoles` refuses with this phrase. */

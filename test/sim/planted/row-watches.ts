@@ -1,6 +1,6 @@
 import { cellWithoutValue } from '@cassiopeia/protocol'
-import { RowWatcher } from '../../../packages/server/src/protocols/cql/row-watcher'
-import { RowVotes } from '../../../packages/server/src/replication/watch/row-votes'
+import { RowVotes } from '../../../packages/kv/src/replication/watch/row-votes'
+import { RowWatcher } from '../../../packages/tables/src/cql/row-watcher'
 import { isSmallPlan } from '../small-plan'
 import { around, type PlantedBug } from './planted-bug'
 
@@ -14,7 +14,7 @@ const IN_SEEDS = {
 
 /** Seeds show these bugs seldom, since they need a rare event, and no gap that hides it. */
 function inTest(suite: string, tests: string) {
-  return { rig: 'tests', suites: [`packages/server/test/${suite}`], tests } as const
+  return { rig: 'tests', suites: [`packages/${suite}`], tests } as const
 }
 
 export const ROW_WATCH_BUGS: readonly PlantedBug[] = [
@@ -34,7 +34,7 @@ export const ROW_WATCH_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'row watches: a write that only one replica shows is not reported',
-    ...inTest('replication/watch/row-votes', 'one replica shows'),
+    ...inTest('kv/test/replication/watch/row-votes', 'one replica shows'),
     plant: around(RowVotes, 'complete', (_, complete, ...args) => complete(...args).slice(0, 0)),
   },
   {
@@ -44,7 +44,7 @@ export const ROW_WATCH_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'row watches: TRUNCATE gives no gap',
-    ...inTest('tables/sdk/watches', 'slow readers'),
+    ...inTest('tables/test/cql/sdk/watches', 'slow readers'),
     plant: around(RowWatcher, 'follow', async (self, follow, ...args) => {
       await follow(...args)
       self.gap = undefined
@@ -52,7 +52,7 @@ export const ROW_WATCH_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'row watches: the cursor passes rows that could not be read yet',
-    ...inTest('tables/sdk/watches', 'reads fail'),
+    ...inTest('tables/test/cql/sdk/watches', 'reads fail'),
     plant: around(RowWatcher, 'readSome', (self, readSome, ...args) =>
       readSome(...args).finally(() => self.unread.clear()),
     ),

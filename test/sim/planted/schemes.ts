@@ -1,20 +1,20 @@
+import { Handover } from '../../../packages/kv/src/cluster/members/rebalance/handover'
+import { majoritiesOf } from '../../../packages/kv/src/cluster/members/rebalance/row-moves'
+import { SchemeSteps } from '../../../packages/kv/src/cluster/members/rebalance/scheme-steps'
+import { SerialService } from '../../../packages/kv/src/replication/paxos/serial-service'
+import { RepairState } from '../../../packages/kv/src/replication/repair/repair-state'
+import { MovingPartitions } from '../../../packages/kv/src/replication/streaming/moving-partitions'
 import {
   CELL_HEADER_BYTES,
   CELL_STAMP_AT,
   type ReplicaRow,
   type RowQuorum,
 } from '../../../packages/protocol/src'
-import { Handover } from '../../../packages/server/src/cluster/members/rebalance/handover'
-import { majoritiesOf } from '../../../packages/server/src/cluster/members/rebalance/row-moves'
-import { SchemeSteps } from '../../../packages/server/src/cluster/members/rebalance/scheme-steps'
-import { SerialService } from '../../../packages/server/src/replication/paxos/serial-service'
-import { RepairState } from '../../../packages/server/src/replication/repair/repair-state'
-import { MovingPartitions } from '../../../packages/server/src/replication/streaming/moving-partitions'
 import { all, type PlantedBug, replace, replaceGetter } from './planted-bug'
 
 const MODEL = {
   rig: 'tests',
-  suites: ['packages/server/test/cluster/members/rebalance/scheme-steps'],
+  suites: ['packages/kv/test/cluster/members/rebalance/scheme-steps'],
 } as const
 
 /** Only the replicas that the rule needs take part. */
@@ -102,7 +102,7 @@ export const SCHEME_BUGS: readonly PlantedBug[] = [
   {
     rig: 'tests',
     name: 'the heir of a lost home does not ask the other survivors',
-    suites: ['packages/server/test/replication/streaming/datacenters'],
+    suites: ['packages/kv/test/replication/streaming/datacenters'],
     tests: 'the home is lost',
     plant: () =>
       all(
@@ -113,7 +113,7 @@ export const SCHEME_BUGS: readonly PlantedBug[] = [
   {
     rig: 'tests',
     name: 'a comparison takes every cell of the home for decided',
-    suites: ['packages/server/test/replication/repair/datacenters'],
+    suites: ['packages/kv/test/replication/repair/datacenters'],
     tests: 'only when decided',
     plant: () =>
       replace(SerialService, 'decidedCell', () => async (_key: Buffer, stamp: Buffer) => {
@@ -125,14 +125,14 @@ export const SCHEME_BUGS: readonly PlantedBug[] = [
   {
     rig: 'tests',
     name: 'a node that restarts during a fill empties the copy that it has reported',
-    suites: ['packages/server/test/replication/streaming/datacenters'],
+    suites: ['packages/kv/test/replication/streaming/datacenters'],
     tests: 'killed as it reports',
     plant: () => replace(RepairState, 'fillVersionOf', () => () => undefined),
   },
   {
     rig: 'tests',
     name: 'a node that restarts during a fill keeps the copy of an earlier move',
-    suites: ['packages/server/test/replication/streaming/moving-partitions'],
+    suites: ['packages/kv/test/replication/streaming/moving-partitions'],
     plant: () =>
       replace(
         MovingPartitions,

@@ -6,12 +6,12 @@ import {
   ReplicaOutcome,
   STAMP_BYTES,
 } from '@cassiopeia/protocol'
-import { HintedWrites } from '../../../packages/server/src/replication/coordinator/hinted-writes'
-import { WriteCoordinator } from '../../../packages/server/src/replication/coordinator/write-coordinator'
-import { WeakGuard } from '../../../packages/server/src/replication/paxos/acceptor/weak-guard'
-import { SerialService } from '../../../packages/server/src/replication/paxos/serial-service'
-import { LocalReplica } from '../../../packages/server/src/replication/replica/local-replica'
-import { PurgeRecord } from '../../../packages/server/src/replication/replica/purge-record'
+import { HintedWrites } from '../../../packages/kv/src/replication/coordinator/hinted-writes'
+import { WriteCoordinator } from '../../../packages/kv/src/replication/coordinator/write-coordinator'
+import { WeakGuard } from '../../../packages/kv/src/replication/paxos/acceptor/weak-guard'
+import { SerialService } from '../../../packages/kv/src/replication/paxos/serial-service'
+import { LocalReplica } from '../../../packages/kv/src/replication/replica/local-replica'
+import { PurgeRecord } from '../../../packages/kv/src/replication/replica/purge-record'
 import { around, type PlantedBug, replace } from './planted-bug'
 
 const IN_MINORITIES = {
@@ -27,7 +27,7 @@ export const SERIAL_BUGS: readonly PlantedBug[] = [
     // Thirty seeds of the workload `outages` did not show it.
     rig: 'tests',
     name: 'every key up to the repair cutoff counts as purged',
-    suites: ['packages/server/test/replication/paxos/repeat-after-outage'],
+    suites: ['packages/kv/test/replication/paxos/repeat-after-outage'],
     tests: 'other keys are purged',
     plant: () =>
       replace(
@@ -43,7 +43,7 @@ export const SERIAL_BUGS: readonly PlantedBug[] = [
     // Seeds show it too seldom: a tombstone must be purged between two attempts of one call.
     rig: 'tests',
     name: 'purges are not noted',
-    suites: ['packages/server/test/replication/paxos/repeat-after-outage'],
+    suites: ['packages/kv/test/replication/paxos/repeat-after-outage'],
     plant: () => replace(PurgeRecord, 'beforePurge', () => async () => {}),
   },
   {
@@ -69,7 +69,7 @@ export const SERIAL_BUGS: readonly PlantedBug[] = [
     // It costs only time, which the checkers of seeds do not see.
     rig: 'tests',
     name: 'a refused condition writes its key again',
-    suites: ['packages/server/test/replication/paxos/write-at-one'],
+    suites: ['packages/kv/test/replication/paxos/write-at-one'],
     tests: 'no round is needed',
     plant: () => replace(SerialService, 'mayBeIdle', () => () => false),
   },
@@ -77,14 +77,14 @@ export const SERIAL_BUGS: readonly PlantedBug[] = [
     // This bug and the next need a round without a change while one replica alone has a write.
     rig: 'tests',
     name: 'a round that changes nothing overwrites a write at ONE',
-    suites: ['packages/server/test/replication/paxos/write-at-one'],
+    suites: ['packages/kv/test/replication/paxos/write-at-one'],
     tests: 'a round has missed it the round changes nothing',
     plant: () => replace(WeakGuard, 'hiddenBy', () => () => undefined),
   },
   {
     rig: 'tests',
     name: 'a read at ALL that becomes a round asks only a majority',
-    suites: ['packages/server/test/replication/paxos/write-at-one'],
+    suites: ['packages/kv/test/replication/paxos/write-at-one'],
     tests: 'a read at ALL comes first',
     plant: () => replace(SerialService, 'seesWeakWrites', () => () => false),
   },
@@ -102,7 +102,7 @@ export const SERIAL_BUGS: readonly PlantedBug[] = [
     // It needs a purge while the hint waits.
     rig: 'tests',
     name: 'an own hint is applied after a later tombstone was purged',
-    suites: ['packages/server/test/replication/paxos/write-at-one'],
+    suites: ['packages/kv/test/replication/paxos/write-at-one'],
     tests: 'a later delete is purged',
     plant: around(SerialService, 'applyPlain', (_, apply, plain, untilMs) => apply(plain, untilMs)),
   },
@@ -110,7 +110,7 @@ export const SERIAL_BUGS: readonly PlantedBug[] = [
     // No workload gives one whole stamp to several values.
     rig: 'tests',
     name: 'every claim of a stamp is granted',
-    suites: ['packages/server/test/replication/paxos/same-timestamp'],
+    suites: ['packages/kv/test/replication/paxos/same-timestamp'],
     tests: 'give one whole stamp',
     plant: () =>
       replace(

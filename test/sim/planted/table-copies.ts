@@ -1,17 +1,17 @@
 import { HeldPages } from '../../../packages/backup/src/cut/held-pages'
-import { PeerCalls } from '../../../packages/server/src/base/transport/peer-calls'
-import { HintCursor } from '../../../packages/server/src/replication/hints/hint-cursor'
-import { HintWriter } from '../../../packages/server/src/replication/hints/hint-writer'
-import { StagedTail } from '../../../packages/server/src/replication/repair/staged-tail'
-import { TailStreams } from '../../../packages/server/src/replication/repair/tail-streams'
-import { LocalReplica } from '../../../packages/server/src/replication/replica/local-replica'
-import { TailReader } from '../../../packages/server/src/replication/whole/tails/tail-reader'
-import { CellWriter } from '../../../packages/server/src/services/tables/rows/cell-writer'
-import { FilteredSlices } from '../../../packages/server/src/services/tables/rows/filtered-slices'
+import { PeerCalls } from '../../../packages/kv/src/base/transport/peer-calls'
+import { HintCursor } from '../../../packages/kv/src/replication/hints/hint-cursor'
+import { HintWriter } from '../../../packages/kv/src/replication/hints/hint-writer'
+import { StagedTail } from '../../../packages/kv/src/replication/repair/staged-tail'
+import { TailStreams } from '../../../packages/kv/src/replication/repair/tail-streams'
+import { LocalReplica } from '../../../packages/kv/src/replication/replica/local-replica'
+import { TailReader } from '../../../packages/kv/src/replication/whole/tails/tail-reader'
 import { Scanner } from '../../../packages/storage/src/engine/scan/scanner'
+import { CellWriter } from '../../../packages/tables/src/rows/cell-writer'
+import { FilteredSlices } from '../../../packages/tables/src/rows/filtered-slices'
 import { type PlantedBug, replace } from './planted-bug'
 
-const STAGED = { rig: 'tests', suites: ['packages/server/test/tables/whole-copies'] } as const
+const STAGED = { rig: 'tests', suites: ['packages/tables/test/cql/whole-copies'] } as const
 
 /** Bugs that split a CQL batch between stores. Random runs rarely have such large batches. */
 export const TABLE_COPY_BUGS: readonly PlantedBug[] = [

@@ -1,12 +1,12 @@
 import { LOWEST_RANK, PartitionSnapshot } from '@cassiopeia/cql'
-import { FilteredRead } from '../../../packages/server/src/services/tables/rows/filtered-read'
-import { FilteredSlices } from '../../../packages/server/src/services/tables/rows/filtered-slices'
+import { FilteredRead } from '../../../packages/tables/src/rows/filtered-read'
+import { FilteredSlices } from '../../../packages/tables/src/rows/filtered-slices'
 import { type PlantedBug, replace } from './planted-bug'
 import { inRunsOf } from './tables'
 
 const REPLICA = {
   rig: 'tests',
-  suites: ['packages/server/test/services/tables/filtered-slices'],
+  suites: ['packages/tables/test/filtered-slices'],
 } as const
 const READER = { rig: 'tests', suites: ['packages/cql/test/rows/filters'] } as const
 
@@ -31,7 +31,7 @@ export const TABLE_FILTER_BUGS: readonly PlantedBug[] = [
   {
     name: 'filters: zones do not follow writes',
     rig: 'tests',
-    suites: ['packages/server/test/tables/many-deletes'],
+    suites: ['packages/tables/test/cql/many-deletes'],
     plant: () => replace(FilteredSlices, 'onVisible', () => () => {}),
   },
   {

@@ -1,6 +1,6 @@
 import { HeldCells } from '../../../packages/cql/src/rows/held-cells'
-import { ReplicaSource } from '../../../packages/server/src/services/tables/rows/replica-source'
 import { MemtableView } from '../../../packages/storage/src/memtable/memtable-view'
+import { ReplicaSource } from '../../../packages/tables/src/rows/replica-source'
 import { type PlantedBug, replace } from './planted-bug'
 import { inRunsOf } from './tables'
 
@@ -22,7 +22,7 @@ export const ISOLATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'isolation: a scan shows cells that only one replica has',
     rig: 'tests',
-    suites: ['packages/server/test/tables/isolation'],
+    suites: ['packages/tables/test/cql/isolation'],
     tests: 'a scan at QUORUM',
     plant: () => replace(ReplicaSource, 'repaired', () => async (page) => page),
   },

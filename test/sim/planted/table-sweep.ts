@@ -1,6 +1,6 @@
 import { type CellContent, SweepRule } from '@cassiopeia/cql'
 import { CELL_STAMP_AT, STAMP_TAG_BYTES, writeStamp } from '@cassiopeia/protocol'
-import { DeadTables } from '../../../packages/server/src/services/tables/sweep/dead-tables'
+import { DeadTables } from '../../../packages/tables/src/sweep/dead-tables'
 import { type PlantedBug, replace } from './planted-bug'
 import { inRunsOf } from './tables'
 

@@ -12,19 +12,19 @@ import {
 import { CassioError, CELL_STAMP_AT, cellKey, expireCell, STAMP_BYTES } from '@cassiopeia/protocol'
 import { RowTranslator } from '../../../packages/backup/src/tables/point-rows'
 import { writeShape } from '../../../packages/cql/src/rows/shape'
-import { MapExchange } from '../../../packages/server/src/cluster/topology/map-exchange'
-import { ClientStatement } from '../../../packages/server/src/protocols/cql/prepared-statements'
-import { ConditionRules } from '../../../packages/server/src/services/tables/conditions/condition-rules'
-import { ConditionService } from '../../../packages/server/src/services/tables/conditions/condition-service'
-import { HeaderStore } from '../../../packages/server/src/services/tables/conditions/header-store'
-import { NamedRows } from '../../../packages/server/src/services/tables/conditions/named-rows'
-import { Pauses } from '../../../packages/server/src/services/tables/conditions/pauses'
-import { BatchHold } from '../../../packages/server/src/services/tables/rows/batch-hold'
-import { BatchLog } from '../../../packages/server/src/services/tables/rows/batch-log'
-import { CellWriter } from '../../../packages/server/src/services/tables/rows/cell-writer'
-import { SchemaLeader } from '../../../packages/server/src/services/tables/schema/schema-leader'
-import { SchemaService } from '../../../packages/server/src/services/tables/schema/schema-service'
-import { PartitionPasses } from '../../../packages/server/src/services/tables/sweep/partition-passes'
+import { MapExchange } from '../../../packages/kv/src/cluster/topology/map-exchange'
+import { ConditionRules } from '../../../packages/tables/src/conditions/condition-rules'
+import { ConditionService } from '../../../packages/tables/src/conditions/condition-service'
+import { HeaderStore } from '../../../packages/tables/src/conditions/header-store'
+import { NamedRows } from '../../../packages/tables/src/conditions/named-rows'
+import { Pauses } from '../../../packages/tables/src/conditions/pauses'
+import { ClientStatement } from '../../../packages/tables/src/cql/prepared-statements'
+import { BatchHold } from '../../../packages/tables/src/rows/batch-hold'
+import { BatchLog } from '../../../packages/tables/src/rows/batch-log'
+import { CellWriter } from '../../../packages/tables/src/rows/cell-writer'
+import { SchemaLeader } from '../../../packages/tables/src/schema/schema-leader'
+import { SchemaService } from '../../../packages/tables/src/schema/schema-service'
+import { PartitionPasses } from '../../../packages/tables/src/sweep/partition-passes'
 import type { FaultKind } from '../faults'
 import type { Plan } from '../plan'
 import { isSmallPlan } from '../small-plan'
@@ -32,9 +32,9 @@ import type { AmbushStep, TableWorkloadName } from '../tables/draw-tables'
 import { all, type ClusterBug, type PlantedBug, replace } from './planted-bug'
 
 const WRONG_ROWS = ['acknowledged-write-lost', 'stale-row']
-const CONDITIONS = ['packages/server/test/tables/conditions']
-const WHOLE_BATCHES = ['packages/server/test/tables/whole-batches']
-const SERIAL_READS = ['packages/server/test/tables/serial-reads']
+const CONDITIONS = ['packages/tables/test/cql/conditions']
+const WHOLE_BATCHES = ['packages/tables/test/cql/whole-batches']
+const SERIAL_READS = ['packages/tables/test/cql/serial-reads']
 const SCENARIOS = ['test/sim/tables/scenarios']
 
 /** Selects small runs that have only this workload, and an ambush at the step if one is given. */
@@ -312,14 +312,14 @@ export const TABLE_BUGS: readonly PlantedBug[] = [
     // It needs a cut between the check of a drop and its decision.
     name: 'tables: a table is created although a quorum may lack the drop of its name',
     rig: 'tests',
-    suites: ['packages/server/test/tables/drop-witnesses'],
+    suites: ['packages/tables/test/cql/drop-witnesses'],
     tests: 'a quorum misses DROP TABLE',
     plant: () => replace(SchemaLeader, 'missingWitnesses', () => async () => []),
   },
   {
     name: 'tables: a keyspace is created although a quorum may lack the drop of its name',
     rig: 'tests',
-    suites: ['packages/server/test/tables/drop-witnesses'],
+    suites: ['packages/tables/test/cql/drop-witnesses'],
     tests: 'a quorum misses DROP KEYSPACE',
     plant: () => replace(MapExchange, 'reportedEpochOf', () => () => Number.POSITIVE_INFINITY),
   },

@@ -1,14 +1,14 @@
 import type { DraftedKeys } from '../../../packages/client/src/transactions/draft'
 import { GroupDraft } from '../../../packages/client/src/transactions/group-draft'
-import { RereadKeys } from '../../../packages/server/src/protocols/redis/blank-keys'
-import { CommandRunner } from '../../../packages/server/src/protocols/redis/multi-key-command'
-import { ReadCoordinator } from '../../../packages/server/src/replication/coordinator/read-coordinator'
-import { ImmediateChanges } from '../../../packages/server/src/replication/paxos/proposer/immediate-changes'
-import { SoleReplica } from '../../../packages/server/src/replication/paxos/proposer/sole-replica'
-import { LocalReplica } from '../../../packages/server/src/replication/replica/local-replica'
-import { KeyLocks } from '../../../packages/server/src/replication/transactions/key-locks'
-import { TransactionView } from '../../../packages/server/src/replication/transactions/transaction-view'
-import { TwoPhaseCommit } from '../../../packages/server/src/replication/transactions/two-phase-commit'
+import { ReadCoordinator } from '../../../packages/kv/src/replication/coordinator/read-coordinator'
+import { ImmediateChanges } from '../../../packages/kv/src/replication/paxos/proposer/immediate-changes'
+import { SoleReplica } from '../../../packages/kv/src/replication/paxos/proposer/sole-replica'
+import { LocalReplica } from '../../../packages/kv/src/replication/replica/local-replica'
+import { KeyLocks } from '../../../packages/kv/src/replication/transactions/key-locks'
+import { TransactionView } from '../../../packages/kv/src/replication/transactions/transaction-view'
+import { TwoPhaseCommit } from '../../../packages/kv/src/replication/transactions/two-phase-commit'
+import { CommandRunner } from '../../../packages/redis/src/multi-key-command'
+import { RereadKeys } from '../../../packages/redis/src/watching/blank-keys'
 import { Committer } from '../../../packages/storage/src/engine/write/committer'
 import { type PlantedBug, replace } from './planted-bug'
 
@@ -19,7 +19,7 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
   {
     rig: 'tests',
     name: 'a node keeps reading any number of watched keys that are missing',
-    suites: ['packages/server/test/protocols/redis/blank-keys'],
+    suites: ['packages/redis/test/watching/blank-keys'],
     tests: 'many missing keys',
     plant: () => replace(RereadKeys, 'count', () => () => {}),
   },
@@ -44,7 +44,7 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
     // Few seeds have one node, Redis clients and a kill.
     rig: 'tests',
     name: 'an immediate change is answered before it is durable',
-    suites: ['packages/server/test/replication/paxos/proposer/immediate-changes'],
+    suites: ['packages/kv/test/replication/paxos/proposer/immediate-changes'],
     plant: () =>
       replace(
         ImmediateChanges,
@@ -105,7 +105,7 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
     // Two reads must fall between the writes of a transaction's keys, which 60 seeds did not show.
     rig: 'tests',
     name: 'a plain read does not wait for a transaction',
-    suites: ['packages/server/test/replication/transactions/plain-reads'],
+    suites: ['packages/kv/test/replication/transactions/plain-reads'],
     plant: () =>
       replace(
         ReadCoordinator,
@@ -145,7 +145,7 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
     // Seeds show it too seldom: somebody must read the write, and another key, before the transaction takes place.
     rig: 'tests',
     name: 'a locked key takes plain writes',
-    suites: ['packages/server/test/node/transactions'],
+    suites: ['packages/kv/test/node/transactions'],
     plant: () =>
       replace(
         LocalReplica,
@@ -161,7 +161,7 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
     // Seeds do not show it: their collections are too small to be stored in pages.
     rig: 'tests',
     name: 'all changes within batches have the same stamp',
-    suites: ['packages/server/test/replication/transactions/batch-stamps'],
+    suites: ['packages/kv/test/replication/transactions/batch-stamps'],
     plant: () =>
       replace(
         TransactionView,
@@ -177,7 +177,7 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
     // Seeds do not show it: their transactions reach no quota or limit.
     rig: 'tests',
     name: 'MULTI commits its other commands when the node has refused one',
-    suites: ['packages/server/test/protocols/redis/node-refusals'],
+    suites: ['packages/redis/test/node-refusals'],
     tests: 'nothing',
     plant: () =>
       replace(

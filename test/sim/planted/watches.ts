@@ -1,9 +1,9 @@
+import { frontierOf } from '../../../packages/kv/src/replication/coordinator/scans/page-merge'
+import { Scanner } from '../../../packages/kv/src/replication/coordinator/scans/scanner'
+import { FeedScope } from '../../../packages/kv/src/replication/watch/feed-scope'
+import { KeyVersions } from '../../../packages/kv/src/replication/watch/key-versions'
+import { Watches } from '../../../packages/kv/src/replication/watch/watches'
 import { ConsistencyLevel } from '../../../packages/protocol/src'
-import { frontierOf } from '../../../packages/server/src/replication/coordinator/scans/page-merge'
-import { Scanner } from '../../../packages/server/src/replication/coordinator/scans/scanner'
-import { FeedScope } from '../../../packages/server/src/replication/watch/feed-scope'
-import { KeyVersions } from '../../../packages/server/src/replication/watch/key-versions'
-import { Watches } from '../../../packages/server/src/replication/watch/watches'
 import { View } from '../../../packages/sql/src/view/view'
 import { ViewManager } from '../../../packages/sql/src/view-manager'
 import { type PlantedBug, replace } from './planted-bug'
@@ -83,7 +83,7 @@ export const WATCH_BUGS: readonly PlantedBug[] = [
   {
     rig: 'tests',
     // A proposal that loses is replaced within milliseconds, so few scans meet one.
-    suites: ['packages/server/test/replication/watch/decided'],
+    suites: ['packages/kv/test/replication/watch/decided'],
     name: 'a scan shows a proposal',
     plant: () =>
       replace(Scanner, 'decide', () => async (_view, _scan, pages) => ({
@@ -92,13 +92,13 @@ export const WATCH_BUGS: readonly PlantedBug[] = [
   },
   {
     rig: 'tests',
-    suites: ['packages/server/test/replication/watch/decided'],
+    suites: ['packages/kv/test/replication/watch/decided'],
     name: 'a watch does not learn the parents of versions',
     plant: () => before(KeyVersions, 'add', (change) => ({ ...change, parent: undefined })),
   },
   {
     rig: 'tests',
-    suites: ['packages/server/test/replication/watch/unseen-maps'],
+    suites: ['packages/kv/test/replication/watch/unseen-maps'],
     name: 'a watch ignores the maps that it has not seen',
     plant: () => replace(FeedScope, 'unseenHolders', () => () => undefined),
   },

@@ -1,6 +1,14 @@
 import { ConnectionPool } from '../../../packages/client/src/connection/connection-pool'
 import { DeferredWrites } from '../../../packages/client/src/dispatch/order/deferred-writes'
 import { KeyOrder } from '../../../packages/client/src/dispatch/order/key-order'
+import { Coordination } from '../../../packages/kv/src/replication/coordinator/coordination'
+import { Coordinator } from '../../../packages/kv/src/replication/coordinator/coordinator'
+import type { WriteOperation } from '../../../packages/kv/src/replication/coordinator/operation'
+import { WriteCoordinator } from '../../../packages/kv/src/replication/coordinator/write-coordinator'
+import { WriteCore, WriteStep } from '../../../packages/kv/src/replication/coordinator/write-core'
+import { WriteFailures } from '../../../packages/kv/src/replication/coordinator/write-failures'
+import { Lineage } from '../../../packages/kv/src/replication/paxos/proposer/lineage'
+import { SerialService } from '../../../packages/kv/src/replication/paxos/serial-service'
 import {
   crc32,
   FRAME_HEADER_BYTES,
@@ -8,17 +16,6 @@ import {
   ReplicaOutcome,
   type RowQuorum,
 } from '../../../packages/protocol/src'
-import { Coordination } from '../../../packages/server/src/replication/coordinator/coordination'
-import { Coordinator } from '../../../packages/server/src/replication/coordinator/coordinator'
-import type { WriteOperation } from '../../../packages/server/src/replication/coordinator/operation'
-import { WriteCoordinator } from '../../../packages/server/src/replication/coordinator/write-coordinator'
-import {
-  WriteCore,
-  WriteStep,
-} from '../../../packages/server/src/replication/coordinator/write-core'
-import { WriteFailures } from '../../../packages/server/src/replication/coordinator/write-failures'
-import { Lineage } from '../../../packages/server/src/replication/paxos/proposer/lineage'
-import { SerialService } from '../../../packages/server/src/replication/paxos/serial-service'
 import { all, LOST, type PlantedBug, replace } from './planted-bug'
 import { withOneLess } from './quorums'
 
@@ -208,14 +205,14 @@ export const WRITE_BUGS: readonly PlantedBug[] = [
   {
     rig: 'tests',
     name: 'a read that finds nothing does not ask the next replicas',
-    suites: ['packages/server/test/replication/coordinator/confirm-next'],
+    suites: ['packages/kv/test/replication/coordinator/confirm-next'],
     plant: () => replace(Coordination, 'confirmNext', () => (_read, onConfirmed) => onConfirmed()),
   },
   {
     // It shows only if the receiver's own write fails, while one that it has forwarded succeeds.
     rig: 'tests',
     name: 'a forwarded answer counts for the node that forwarded it',
-    suites: ['packages/server/test/replication/coordinator/remote-writes'],
+    suites: ['packages/kv/test/replication/coordinator/remote-writes'],
     tests: 'each answer counts for its own replica',
     plant: () =>
       replace(

@@ -1,10 +1,7 @@
 import type { Connection, Ports } from '@cassiopeia/env'
 import { parseAddress } from '@cassiopeia/protocol'
-import {
-  type Answer,
-  ReplyParser,
-} from '../../../packages/server/test/protocols/redis/reply-parser'
-import { encodeRequest } from '../../../packages/server/test/protocols/redis/resp-client'
+import { type Answer, ReplyParser } from '../../../packages/redis/test/reply-parser'
+import { encodeRequest } from '../../../packages/redis/test/resp-client'
 
 export type { Answer }
 export type Command = readonly (string | number | Buffer)[]

@@ -1,7 +1,7 @@
 import { CassioClient } from '@cassiopeia/client'
 import type { CassioError, MembersRequest } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '@cassiopeia/server'
-import { salvageNode } from '../../../packages/server/src/node/salvage'
+import { salvageNode } from '../../../packages/kv/src/node/salvage'
 import { type Step, stepsOf } from './advice'
 import type { Machines } from './machines'
 import type { Report } from './report'

@@ -1,13 +1,9 @@
 import { CassioClient } from '@cassiopeia/client'
+import { ConflictedKeys } from '../../../packages/kv/src/replication/coordinator/conflicted-keys'
+import { askReplica, Step, StepKind } from '../../../packages/kv/src/replication/paxos/steps/step'
+import { partsOf } from '../../../packages/kv/test/replication/transactions/internals'
+import { RespClient } from '../../../packages/redis/test/resp-client'
 import { type SimulatedCluster, startCluster } from '../../../packages/server/src'
-import { ConflictedKeys } from '../../../packages/server/src/replication/coordinator/conflicted-keys'
-import {
-  askReplica,
-  Step,
-  StepKind,
-} from '../../../packages/server/src/replication/paxos/steps/step'
-import { RespClient } from '../../../packages/server/test/protocols/redis/resp-client'
-import { partsOf } from '../../../packages/server/test/replication/transactions/internals'
 import { chooseSeed, testSeeds } from '../../seed'
 import { byTier, deepOnly } from '../../tiers'
 

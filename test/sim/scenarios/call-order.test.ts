@@ -1,7 +1,7 @@
 import { CassioClient, CassioError } from '@cassiopeia/client'
 import { runImport } from '@cassiopeia/transfer'
+import { CallChains } from '../../../packages/kv/src/services/keys/call-chains'
 import { startCluster } from '../../../packages/server/src'
-import { CallChains } from '../../../packages/server/src/services/keys/call-chains'
 
 let cluster: Awaited<ReturnType<typeof start>>
 let client: CassioClient

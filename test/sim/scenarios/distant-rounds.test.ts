@@ -1,9 +1,6 @@
 /** Contention on one key whose Paxos rounds cross a long link. No fault is laid. */
 import type { CassioClient } from '@cassiopeia/client'
-import {
-  type Scene,
-  withScene,
-} from '../../../packages/server/test/replication/paxos/home/home-scene'
+import { type Scene, withScene } from '../../../packages/kv/test/replication/paxos/home/home-scene'
 import { testSeeds } from '../../seed'
 
 const QUORUM = { consistency: 'QUORUM' } as const

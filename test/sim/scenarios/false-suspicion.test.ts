@@ -1,4 +1,4 @@
-import { GossipCore } from '../../../packages/server/src/cluster/gossip/gossip-core'
+import { GossipCore } from '../../../packages/kv/src/cluster/gossip/gossip-core'
 
 const INTERVAL_MS = 200
 

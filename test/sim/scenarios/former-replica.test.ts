@@ -1,6 +1,6 @@
 import { CassioClient } from '@cassiopeia/client'
 import { startCluster } from '@cassiopeia/server'
-import { applyChange } from '../../../packages/server/src/cluster/topology/map-change'
+import { applyChange } from '../../../packages/kv/src/cluster/topology/map-change'
 import { viewOf } from '../members/map-watch'
 
 /**

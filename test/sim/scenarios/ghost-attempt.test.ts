@@ -1,6 +1,6 @@
 import { CassioClient } from '@cassiopeia/client'
+import { RespClient } from '../../../packages/redis/test/resp-client'
 import { startCluster } from '../../../packages/server/src'
-import { RespClient } from '../../../packages/server/test/protocols/redis/resp-client'
 
 /** How far the first coordinator's clock is ahead; more than an attempt of a write lasts. */
 const AHEAD_MS = 4_000

@@ -1,7 +1,7 @@
 import type { CassioClient } from '@cassiopeia/client'
+import { connectClient, withCluster } from '../../../packages/kv/test/node/support'
+import { partsOf } from '../../../packages/kv/test/replication/transactions/internals'
 import type { SimulatedCluster } from '../../../packages/server/src'
-import { connectClient, withCluster } from '../../../packages/server/test/node/support'
-import { partsOf } from '../../../packages/server/test/replication/transactions/internals'
 import { MadeHistory, rulesBroken } from '../checkers/made-history'
 import { checkOrder } from '../checkers/order'
 

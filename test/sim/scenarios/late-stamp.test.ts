@@ -1,6 +1,6 @@
 import { CassioClient } from '@cassiopeia/client'
 import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
-import { WriteCoordinator } from '../../../packages/server/src/replication/coordinator/write-coordinator'
+import { WriteCoordinator } from '../../../packages/kv/src/replication/coordinator/write-coordinator'
 import { byTier } from '../../tiers'
 
 /** Node 0's clock is behind by this much, so that other nodes' versions stand above what it stamps. */

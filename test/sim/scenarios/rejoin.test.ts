@@ -1,6 +1,6 @@
 import type { SimProcess } from '@cassiopeia/env'
-import { parseNodeOptions } from '../../../packages/server/src/base/common/options'
-import { eraseIfLeft } from '../../../packages/server/src/node/rejoin'
+import { parseNodeOptions } from '../../../packages/kv/src/base/common/options'
+import { eraseIfLeft } from '../../../packages/kv/src/node/rejoin'
 import { seeds } from '../../seed'
 import { deepTest } from '../../tiers'
 import { Pods } from './pods'

@@ -1,5 +1,5 @@
+import { withCluster } from '../../../packages/kv/test/node/support'
 import type { SimulatedCluster } from '../../../packages/server/src'
-import { withCluster } from '../../../packages/server/test/node/support'
 import { httpCall } from '../files/http-call'
 import { RedisClient } from '../protocols/redis-client'
 

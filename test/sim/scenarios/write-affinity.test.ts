@@ -1,6 +1,6 @@
 import { CassioClient } from '@cassiopeia/client'
 import { startCluster } from '@cassiopeia/server'
-import { Contention } from '../../../packages/server/src/replication/coordinator/contention'
+import { Contention } from '../../../packages/kv/src/replication/coordinator/contention'
 
 test('write affinity: clients write the same keys: conflicts end, and a paused node fails no call', async () => {
   const cluster = await startCluster({ simulated: true, nodes: 3, seed: 'write-affinity' })

@@ -1,5 +1,5 @@
 import { CqlLevel } from '@cassiopeia/cql'
-import { type TableOptions, withTables } from '../../../packages/server/test/tables/cluster'
+import { type TableOptions, withTables } from '../../../packages/tables/test/cql/cluster'
 
 const schema = ['CREATE TABLE t (p int, c int, a text, b text, PRIMARY KEY (p, c))']
 

@@ -1,5 +1,5 @@
-import { withCluster } from '../../../server/test/node/support'
-import { RespClient } from '../../../server/test/protocols/redis/resp-client'
+import { withCluster } from '../../../kv/test/node/support'
+import { RespClient } from '../../../redis/test/resp-client'
 import { SimHost, THREE } from '../world'
 
 test('consul: a collection: has the same value in both forms, and can be replaced', async () => {

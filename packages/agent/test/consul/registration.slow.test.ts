@@ -1,4 +1,4 @@
-import { connectClient, withCluster } from '../../../server/test/node/support'
+import { connectClient, withCluster } from '../../../kv/test/node/support'
 import { type Reply, SimHost, THREE } from '../world'
 
 const REGISTER = 'PUT /v1/agent/service/register'

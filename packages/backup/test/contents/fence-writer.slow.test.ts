@@ -1,7 +1,7 @@
 import { type CassioClient, StoredValue } from '@cassiopeia/client'
 import { sleep } from '@cassiopeia/env'
+import { connectClient, failure, withCluster } from '../../../kv/test/node/support'
 import { type SimulatedCluster, storedList } from '../../../server/src'
-import { connectClient, failure, withCluster } from '../../../server/test/node/support'
 import { FenceWriter } from '../../src'
 
 const SECRET = 'the secret of this test cluster'

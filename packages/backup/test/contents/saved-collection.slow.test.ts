@@ -1,6 +1,6 @@
 import type { StoredValue } from '@cassiopeia/client'
-import { collect, connectClient, withCluster } from '../../../server/test/node/support'
-import { RespClient } from '../../../server/test/protocols/redis/resp-client'
+import { collect, connectClient, withCluster } from '../../../kv/test/node/support'
+import { RespClient } from '../../../redis/test/resp-client'
 import { CollectionDigest, readContents, readKeys, Scratch, takeCut } from '../../src'
 
 const ITEMS = 2_500

@@ -6,8 +6,8 @@ import {
   unpackCells,
 } from '@cassiopeia/protocol'
 import { KeyPart, keyWithin, partitionPrefix } from '../../../cql/src/rows/row-key'
-import { encodeEnds } from '../../../server/src/replication/replica/page-reader'
-import { unstampedCell } from '../../../server/test/replication/coordinator/partition-cells'
+import { encodeEnds } from '../../../kv/src/replication/replica/page-reader'
+import { unstampedCell } from '../../../kv/test/replication/coordinator/partition-cells'
 import { CutReader } from '../../src/cut/cut-reader'
 import { LostCut, PinnedNodes } from '../../src/cut/pinned-nodes'
 

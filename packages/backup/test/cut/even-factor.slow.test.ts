@@ -1,7 +1,7 @@
 import { CassioClient } from '@cassiopeia/client'
 import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
 import { deepOnly, deepTest } from '../../../../test/tiers'
-import { Authority } from '../../../server/src/cluster/topology/authority'
+import { Authority } from '../../../kv/src/cluster/topology/authority'
 import { takeCut } from '../../src'
 import { startCutCluster } from './cut-cluster'
 

@@ -1,8 +1,8 @@
 /** `restore --cancel` meets a run that is in the middle of a write, or the next restore. */
 import { Dispatcher } from '../../../client/src/dispatch/dispatcher'
-import { SchemaService } from '../../../server/src/services/tables/schema/schema-service'
-import type { Internal } from '../../../server/test/replication/transactions/internals'
-import { TableWorld } from '../../../server/test/tables/cluster'
+import type { Internal } from '../../../kv/test/replication/transactions/internals'
+import { SchemaService } from '../../../tables/src/schema/schema-service'
+import { TableWorld } from '../../../tables/test/cql/cluster'
 import { cancelRestores } from '../../src/restore/cancel-restores'
 import { FileRestorer } from '../../src/restore/file-restorer'
 import { LeaseGuard } from '../../src/restore/lease-guard'

@@ -1,5 +1,5 @@
 import { CassioError } from '@cassiopeia/protocol'
-import { failure } from '../../../server/test/node/support'
+import { failure } from '../../../kv/test/node/support'
 import type { SavedPoint } from '../../src'
 import { inSmallPages, Site } from './world'
 

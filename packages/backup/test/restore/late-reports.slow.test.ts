@@ -2,7 +2,7 @@ import { sleep } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
 import { insideOf } from '../../../../test/inside'
 import { Dispatcher } from '../../../client/src/dispatch/dispatcher'
-import type { Internal } from '../../../server/test/replication/transactions/internals'
+import type { Internal } from '../../../kv/test/replication/transactions/internals'
 import { cancelRestores } from '../../src/restore/cancel-restores'
 import { fill, SECRET, Site } from './world'
 

@@ -1,7 +1,7 @@
 /** A run of a restore goes on after another run has taken over, or after it was cancelled. */
 import { CqlLevel } from '@cassiopeia/cql'
-import { TableRestores } from '../../../server/src/services/tables/restore/table-restores'
-import { TableWorld } from '../../../server/test/tables/cluster'
+import { TableRestores } from '../../../tables/src/restore/table-restores'
+import { TableWorld } from '../../../tables/test/cql/cluster'
 import { cancelRestores } from '../../src/restore/cancel-restores'
 import { fill, type RunOptions, SECRET, Site } from './world'
 

@@ -2,7 +2,7 @@
 import { deepOnly, deepTest } from '../../../../test/tiers'
 import { FixedDeadline } from '../../../client/src/connection/fixed-deadline'
 import { Dispatcher } from '../../../client/src/dispatch/dispatcher'
-import type { Internal } from '../../../server/test/replication/transactions/internals'
+import type { Internal } from '../../../kv/test/replication/transactions/internals'
 import { cancelRestores } from '../../src/restore/cancel-restores'
 import { Target } from '../../src/restore/target'
 import { fill, plantEndlessLease, type RunOptions, SECRET, Site, textsIn } from './world'

@@ -2,7 +2,7 @@
 import { storedList } from '@cassiopeia/collections'
 import { deepOnly } from '../../../../test/tiers'
 import { Dispatcher } from '../../../client/src/dispatch/dispatcher'
-import type { Internal } from '../../../server/test/replication/transactions/internals'
+import type { Internal } from '../../../kv/test/replication/transactions/internals'
 import { SavedCollection } from '../../src/contents/saved-collection'
 import { cancelRestores } from '../../src/restore/cancel-restores'
 import { dataType, plantEndlessLease, SECRET, Site } from './world'

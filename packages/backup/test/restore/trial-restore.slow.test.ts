@@ -5,7 +5,7 @@ import { CassioError, sha256Hex } from '@cassiopeia/protocol'
 import { insideOf } from '../../../../test/inside'
 import { chooseSeed } from '../../../../test/seed'
 import { deepTest } from '../../../../test/tiers'
-import type { Internal } from '../../../server/test/replication/transactions/internals'
+import type { Internal } from '../../../kv/test/replication/transactions/internals'
 import {
   checkPoints,
   InPlaceCheck,

@@ -1,5 +1,5 @@
+import { connectClient, failure, withCluster } from '../../../kv/test/node/support'
 import type { SimulatedCluster } from '../../../server/src'
-import { connectClient, failure, withCluster } from '../../../server/test/node/support'
 import { reportBackup, stopBackups } from '../../src'
 
 const SECRET = 'a secret of more than twenty characters'

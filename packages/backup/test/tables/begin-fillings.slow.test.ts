@@ -3,8 +3,8 @@
 import { CqlLevel } from '@cassiopeia/cql'
 import { insideOf } from '../../../../test/inside'
 import { deepTest } from '../../../../test/tiers'
-import { SchemaService } from '../../../server/src/services/tables/schema/schema-service'
-import { TableWorld } from '../../../server/test/tables/cluster'
+import { SchemaService } from '../../../tables/src/schema/schema-service'
+import { TableWorld } from '../../../tables/test/cql/cluster'
 import { SECRET, Site } from '../restore/world'
 
 const TABLE = { keyspace: 'shop', table: 't' }

@@ -1,8 +1,8 @@
 /** Restores of one table, against changes of its types and against other restores. */
 import { CqlLevel } from '@cassiopeia/cql'
 import { chooseSeed } from '../../../../test/seed'
-import { TableRestores } from '../../../server/src/services/tables/restore/table-restores'
-import { TableWorld } from '../../../server/test/tables/cluster'
+import { TableRestores } from '../../../tables/src/restore/table-restores'
+import { TableWorld } from '../../../tables/test/cql/cluster'
 import { SECRET, Site } from '../restore/world'
 
 const TABLE = { keyspace: 'shop', table: 't' }

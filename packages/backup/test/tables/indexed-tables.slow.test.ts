@@ -1,8 +1,8 @@
 /** Restores of tables that have indexes and views. */
 import { chooseSeed } from '../../../../test/seed'
 import { deepTest } from '../../../../test/tiers'
-import { TableWorld } from '../../../server/test/tables/cluster'
-import { INDEXES, IndexedRows, TABLE, TUNING, VIEW } from '../../../server/test/tables/indexed-rows'
+import { TableWorld } from '../../../tables/test/cql/cluster'
+import { INDEXES, IndexedRows, TABLE, TUNING, VIEW } from '../../../tables/test/cql/indexed-rows'
 import { Site } from '../restore/world'
 
 async function withRows(

@@ -11,12 +11,9 @@ import {
 import { insideOf } from '../../../../test/inside'
 import { chooseSeed } from '../../../../test/seed'
 import { byTier, deepTest } from '../../../../test/tiers'
-import {
-  FILLING_KEPT_MS,
-  FillingExpiry,
-} from '../../../server/src/services/tables/restore/fillings'
-import { CellWriter } from '../../../server/src/services/tables/rows/cell-writer'
-import { TableWorld } from '../../../server/test/tables/cluster'
+import { FILLING_KEPT_MS, FillingExpiry } from '../../../tables/src/restore/fillings'
+import { CellWriter } from '../../../tables/src/rows/cell-writer'
+import { TableWorld } from '../../../tables/test/cql/cluster'
 import { loadTest, openPoint, Repository, Scratch, takeCut } from '../../src'
 import { controlOf } from '../../src/common/control'
 import { cancelRestores } from '../../src/restore/cancel-restores'

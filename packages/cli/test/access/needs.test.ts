@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { VERB_NEEDS } from '../../../server/src/cluster/access/needs/verbs'
+import { VERB_NEEDS } from '../../../kv/src/cluster/access/needs/verbs'
 import { makeProgram } from '../../src/program/program'
 import { wordsOfShell } from '../../src/shell/builtins'
 import { VERBS } from '../../src/verbs'

@@ -1,5 +1,5 @@
 import type { MemberStatus, MembersPlan } from '@cassiopeia/protocol'
-import { machineStatuses } from '../../../server/src/services/reports/machine-statuses'
+import { machineStatuses } from '../../../kv/src/services/reports/machine-statuses'
 import { planByMachine } from '../../src/output/machines'
 import { adviseOnMembers, renderMemberList } from '../../src/output/members'
 import { renderStatus } from '../../src/output/status'

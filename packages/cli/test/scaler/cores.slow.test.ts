@@ -1,6 +1,6 @@
 import { CassioClient } from '@cassiopeia/client'
 import { deepTest } from '../../../../test/tiers'
-import { LaneCluster } from '../../../server/test/lanes/lane-cluster'
+import { LaneCluster } from '../../../kv/test/lanes/lane-cluster'
 import { Scaler } from '../../src/scaler/scaler'
 import { StatefulSet } from '../../src/scaler/stateful-set'
 import { API_SERVER, FakeApiServer } from './fake-api-server'

@@ -1,7 +1,7 @@
 import { CassioClient, type ClientOptions } from '@cassiopeia/client'
 import { trace } from '@opentelemetry/api'
-import { connectClient, failure, withCluster } from '../../../server/test/node/support'
-import { TestTracer } from '../../../server/test/services/traces/support'
+import { connectClient, failure, withCluster } from '../../../kv/test/node/support'
+import { TestTracer } from '../../../kv/test/services/traces/support'
 
 function withClient(
   options: ClientOptions,

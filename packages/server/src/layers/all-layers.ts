@@ -1,16 +1,14 @@
-import type { LayerHost, Layers } from '../node/layer'
+import type { LayerHost, Layers } from '@cassiopeia/kv'
+import { redisLayer } from '@cassiopeia/redis'
+import { CatalogueLoader, cqlLayer, tablesLayer } from '@cassiopeia/tables'
 import { bucketLayer } from './bucket-layer'
-import { CatalogueLoader } from './catalogue-loader'
 import { collectionsLayer } from './collections-layer'
-import { cqlLayer } from './cql-layer'
 import { cutsLayer } from './cuts-layer'
 import { filesLayer } from './files-layer'
 import { httpLayer } from './http-layer'
 import { leasesLayer } from './leases-layer'
 import { leftoversLayer } from './leftovers-layer'
-import { redisLayer } from './redis-layer'
 import { sqlLayer } from './sql-layer'
-import { tablesLayer } from './tables-layer'
 
 /** Returns the layers for one node. */
 export function allLayers(): Layers {

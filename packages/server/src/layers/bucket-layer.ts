@@ -1,5 +1,5 @@
 import { readChunkKey } from '@cassiopeia/files'
-import { everySecond, type Layer, type LayerHost } from '../node/layer'
+import { everySecond, type Layer, type LayerHost } from '@cassiopeia/kv'
 import { BucketLoader } from '../services/bucket/bucket-loader'
 
 /** Moves the chunks of files to an S3 bucket, and reads them from there. */

@@ -1,5 +1,10 @@
-import { everySecond, type Layer, type LayerHost } from '../node/layer'
-import { GenerationService } from '../services/collections/generation-service'
+import {
+  everySecond,
+  GenerationService,
+  type Layer,
+  type LayerHost,
+  loadStageCall,
+} from '@cassiopeia/kv'
 
 /** Builds large collections in stages, and frees the space of those that were deleted. */
 export function collectionsLayer(host: LayerHost): Layer<GenerationService> {
@@ -38,8 +43,4 @@ export function collectionsLayer(host: LayerHost): Layer<GenerationService> {
     jobs: [everySecond((nowMs) => generations.tick(nowMs))],
     stop: { begin: () => generations.close() },
   }
-}
-
-function loadStageCall(): typeof import('../services/collections/stage-call') {
-  return require('../services/collections/stage-call')
 }

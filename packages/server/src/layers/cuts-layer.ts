@@ -1,7 +1,6 @@
+import type { ClientCall, Layer, LayerHost, PeerCall } from '@cassiopeia/kv'
 import { CassioError } from '@cassiopeia/protocol'
-import type { Layer, LayerHost } from '../node/layer'
 import type { CutService } from '../services/cuts/cut-service'
-import type { ClientCall, PeerCall } from '../services/keys/call-table'
 
 /** Pins snapshots (cuts) for backups and exports. The first of those loads the code. */
 export function cutsLayer(host: LayerHost): Layer<() => CutService> {

@@ -1,5 +1,5 @@
 import { Files } from '@cassiopeia/files'
-import type { Layer, LayerHost } from '../node/layer'
+import type { Layer, LayerHost } from '@cassiopeia/kv'
 import { FileSweeper } from '../services/files/file-sweeper'
 import { NodeFileStore } from '../services/files/node-file-store'
 

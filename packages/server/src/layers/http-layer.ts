@@ -1,7 +1,7 @@
-import type { Layer, LayerHost } from '../node/layer'
-import type { CqlLoader } from '../protocols/cql/cql-loader'
+import type { Layer, LayerHost } from '@cassiopeia/kv'
+import type { RespGateway } from '@cassiopeia/redis'
+import type { CqlLoader } from '@cassiopeia/tables'
 import { HttpGateway } from '../protocols/http/http-gateway'
-import type { RespGateway } from '../protocols/redis/resp-gateway'
 import type { SqlLoader } from './sql-layer'
 
 /** HTTP/1.1 and HTTP/2, which also offer what the other layers serve. */

@@ -1,6 +1,5 @@
+import { type ClientCall, everySecond, type Layer, type LayerHost } from '@cassiopeia/kv'
 import type { LeaseMethod } from '@cassiopeia/protocol'
-import { everySecond, type Layer, type LayerHost } from '../node/layer'
-import type { ClientCall } from '../services/keys/call-table'
 import { LeaseLoader } from '../services/leases/lease-loader'
 
 /** Leases, and the keys that live as long as their lease. */

@@ -1,4 +1,4 @@
-import { everySecond, type Layer, type LayerHost } from '../node/layer'
+import { everySecond, type Layer, type LayerHost } from '@cassiopeia/kv'
 import { LeftoverWatch } from '../services/compat/leftover-watch'
 
 /** Finds keys that an earlier release has written under prefixes that are now reserved. */

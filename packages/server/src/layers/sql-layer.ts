@@ -1,6 +1,5 @@
+import type { ClientCall, Layer, LayerHost, PeerCall } from '@cassiopeia/kv'
 import type { SqlMethod } from '@cassiopeia/protocol'
-import type { Layer, LayerHost } from '../node/layer'
-import type { ClientCall, PeerCall } from '../services/keys/call-table'
 import type { SqlService } from '../services/sql/sql-service'
 
 /** SQL tables in keys, which the node queries in a view of its own. */

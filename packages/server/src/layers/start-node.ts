@@ -1,6 +1,4 @@
-import { asDiskFailure } from '../base/common/disk-failure'
-import { type NodeOptions, parseNodeOptions } from '../base/common/options'
-import { Node } from '../node/node'
+import { asDiskFailure, Node, type NodeOptions, parseNodeOptions } from '@cassiopeia/kv'
 import { allLayers } from './all-layers'
 
 /**
@@ -26,19 +24,4 @@ export async function startNode(options: NodeOptions): Promise<Node> {
   } catch (error) {
     throw asDiskFailure(error, 'the node cannot start')
   }
-}
-
-/** Loads the code that the supervisor of `cassio node --cores` needs. */
-export function loadLanes(): typeof import('../node/lane-directories') {
-  return require('../node/lane-directories')
-}
-
-/** Loads the code of `cassio salvage`. */
-export function loadSalvage(): typeof import('../node/salvage') {
-  return require('../node/salvage')
-}
-
-/** Loads the rules that `cassio scaler` shares with the nodes. */
-export function loadMachineRules(): typeof import('../cluster/members/autopilot/machines') {
-  return require('../cluster/members/autopilot/machines')
 }

@@ -1,6 +1,6 @@
 import type { Network } from '@cassiopeia/env'
+import type { NodeOptions } from '@cassiopeia/kv'
 import { CassioError } from '@cassiopeia/protocol'
-import type { NodeOptions } from '../base/common/options'
 
 /** @throws CassioError CASSIO_INVALID if the nodes have no secret. */
 export async function clusterCa(

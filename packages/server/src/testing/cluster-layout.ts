@@ -1,5 +1,5 @@
+import type { NodeOptions } from '@cassiopeia/kv'
 import { CASSANDRA_DATACENTER } from '@cassiopeia/protocol'
-import type { NodeOptions } from '../base/common/options'
 import type { ClusterOptions } from './cluster-options'
 
 const NODES_MAX = 100

@@ -1,6 +1,6 @@
 import { emitWarning, type TuningChoice } from '@cassiopeia/env'
+import { NODE_OPTIONS, type NodeOptions } from '@cassiopeia/kv'
 import { nearest } from '@cassiopeia/protocol'
-import { NODE_OPTIONS, type NodeOptions } from '../base/common/options'
 
 /** Options of a node that the test cluster sets itself. */
 type OwnOptions = 'listen' | 'members' | 'dataDirectory' | 'advertise' | 'ports' | 'onFatal'

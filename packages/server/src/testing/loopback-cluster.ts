@@ -7,11 +7,9 @@ import {
   temporaryDirectory,
   UnsyncedDisk,
 } from '@cassiopeia/env'
+import { cassandraAddresses, type Node, type NodeOptions } from '@cassiopeia/kv'
 import { CassioError, formatAddress, hideFields } from '@cassiopeia/protocol'
-import { cassandraAddresses } from '../base/common/cassandra-addresses'
-import type { NodeOptions } from '../base/common/options'
 import { startNode } from '../layers/start-node'
-import type { Node } from '../node/node'
 import { clusterCa } from './cluster-ca'
 import { type ClusterLayout, NodeSites } from './cluster-layout'
 import type { ClusterOptions } from './cluster-options'

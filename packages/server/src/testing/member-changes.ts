@@ -1,12 +1,11 @@
 import { sleep } from '@cassiopeia/env'
+import type { Node, NodeOptions } from '@cassiopeia/kv'
 import type {
   CassioError,
   MembersAnswer,
   MembersParams,
   MembersRequest,
 } from '@cassiopeia/protocol'
-import type { NodeOptions } from '../base/common/options'
-import type { Node } from '../node/node'
 
 const POLL_INTERVAL_MS = 50
 /** A change that takes longer than this has failed. */

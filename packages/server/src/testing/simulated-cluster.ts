@@ -5,11 +5,9 @@ import {
   Simulation,
   type SimulationOptions,
 } from '@cassiopeia/env'
+import type { Counters, Node, NodeOptions } from '@cassiopeia/kv'
 import { CassioError, hideFields } from '@cassiopeia/protocol'
-import type { Counters } from '../base/common/counters'
-import type { NodeOptions } from '../base/common/options'
 import { startNode } from '../layers/start-node'
-import type { Node } from '../node/node'
 import { clusterCa } from './cluster-ca'
 import { type ClusterLayout, NodeSites } from './cluster-layout'
 import type { ClusterOptions } from './cluster-options'

@@ -3,10 +3,15 @@ import type { CassioClient } from '@cassiopeia/client'
 import { type CassioError, cellKey, isTombstone } from '@cassiopeia/protocol'
 import { Visit } from '@cassiopeia/storage'
 import { deepTest } from '../../../../test/tiers'
+import { grant, passwordOf, SECRET, withAccess } from '../../../kv/test/cluster/access/support'
+import { collect, connectClient, failure, withCluster } from '../../../kv/test/node/support'
+import {
+  askerOf,
+  expectCells,
+  numbered,
+  QUICK,
+} from '../../../kv/test/services/collections/support'
 import type { SimulatedCluster } from '../../src'
-import { grant, passwordOf, SECRET, withAccess } from '../cluster/access/support'
-import { collect, connectClient, failure, withCluster } from '../node/support'
-import { askerOf, expectCells, numbered, QUICK } from '../services/collections/support'
 import { connect, keysIn } from '../services/leases/support'
 import { insert, SCHEMA } from '../services/sql/support'
 

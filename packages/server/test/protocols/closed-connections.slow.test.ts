@@ -1,6 +1,6 @@
+import { withCluster } from '../../../kv/test/node/support'
+import { expectAnswers, RespClient } from '../../../redis/test/resp-client'
 import type { SimulatedCluster } from '../../src'
-import { withCluster } from '../node/support'
-import { expectAnswers, RespClient } from './redis/resp-client'
 
 const OPTIONS = { nodes: 3, seed: 1, node: { partitionBits: 10 } }
 const http = (method: string, body = '') =>

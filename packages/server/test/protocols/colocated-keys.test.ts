@@ -8,11 +8,14 @@ import {
   keyHash,
   tokenOfPartition,
 } from '@cassiopeia/protocol'
-import { belongsTo } from '../../src/replication/repair/belongs-to'
-import { connectClient, failure, withCluster } from '../node/support'
-import { PartitionCells, unstampedCell } from '../replication/coordinator/partition-cells'
+import { belongsTo } from '../../../kv/src/replication/repair/belongs-to'
+import { connectClient, failure, withCluster } from '../../../kv/test/node/support'
+import {
+  PartitionCells,
+  unstampedCell,
+} from '../../../kv/test/replication/coordinator/partition-cells'
+import { errorText, RespClient } from '../../../redis/test/resp-client'
 import { ask } from './http/http-client'
-import { errorText, RespClient } from './redis/resp-client'
 
 const BITS = 12
 const PARTITION = 77

@@ -6,10 +6,10 @@ import {
   MessageType,
   ValueKind,
 } from '@cassiopeia/protocol'
+import { cellOf, type WireClient } from '../../../kv/test/node/wire-client'
+import type { RespClient } from '../../../redis/test/resp-client'
 import { type SimulatedCluster, storedList } from '../../src'
-import { cellOf, type WireClient } from '../node/wire-client'
 import { ask } from './http/http-client'
-import type { RespClient } from './redis/resp-client'
 
 /** One user's ways to node 0. Each outcome is an error's code, or 'served'. */
 export interface Callers {

@@ -7,14 +7,20 @@ import {
   type TokenAnswer,
   type UserRule,
 } from '@cassiopeia/protocol'
+import {
+  type AccessWorld,
+  grant,
+  ORIGIN,
+  SECRET,
+  withAccess,
+} from '../../../kv/test/cluster/access/support'
+import { WireClient } from '../../../kv/test/node/wire-client'
+import type { Internal } from '../../../kv/test/replication/transactions/internals'
+import { RespClient } from '../../../redis/test/resp-client'
+import { TableWorld } from '../../../tables/test/cql/cluster'
 import { type NodeOptions, type SimulatedCluster, startNode } from '../../src'
-import { type AccessWorld, grant, ORIGIN, SECRET, withAccess } from '../cluster/access/support'
-import { WireClient } from '../node/wire-client'
-import type { Internal } from '../replication/transactions/internals'
-import { TableWorld } from '../tables/cluster'
 import { type Callers, REQUESTS, TIMEOUT_MS, type Trait } from './guards-support'
 import { bearer } from './http/users-support'
-import { RespClient } from './redis/resp-client'
 
 type Step = (world: AccessWorld) => unknown
 

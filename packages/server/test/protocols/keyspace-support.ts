@@ -1,6 +1,6 @@
 import type { KeyspaceEdit } from '@cassiopeia/protocol'
+import { AccessWorld } from '../../../kv/test/cluster/access/support'
 import type { SimulatedCluster } from '../../src'
-import { AccessWorld } from '../cluster/access/support'
 
 /** Changes the keyspaces of a cluster. All its nodes know the change afterwards. */
 export function editKeyspace(cluster: SimulatedCluster, edit: KeyspaceEdit): Promise<unknown> {

@@ -7,10 +7,10 @@
  */
 import { HASHED_LENGTH_MAX, KeyMap } from '@cassiopeia/protocol'
 import { byTier } from '../../../../test/tiers'
-import { collect, connectClient, withCluster } from '../node/support'
-import { fill, ON_KEYS, withKeys } from './redis/permissions/examples'
-import { Caller } from './redis/permissions/support'
-import { RespClient } from './redis/resp-client'
+import { collect, connectClient, withCluster } from '../../../kv/test/node/support'
+import { fill, ON_KEYS, withKeys } from '../../../redis/test/permissions/examples'
+import { Caller } from '../../../redis/test/permissions/support'
+import { RespClient } from '../../../redis/test/resp-client'
 
 const LONG = 'x'.repeat(HASHED_LENGTH_MAX)
 const EXAMPLES = byTier(

@@ -1,13 +1,13 @@
+import { OutputBudget } from '../../../kv/src/base/transport/output-budget'
+import { ClientSession } from '../../../kv/src/protocols/native/client-session'
+import { Scanner } from '../../../kv/src/replication/coordinator/scans/scanner'
+import { PAGE_BYTES_MAX } from '../../../kv/src/replication/replica/page-reader'
+import { KeyService } from '../../../kv/src/services/keys/key-service'
+import { connectClient, withCluster } from '../../../kv/test/node/support'
+import { WireClient } from '../../../kv/test/node/wire-client'
+import { PARALLEL_KEYS_MAX } from '../../../redis/src/resp-gateway'
+import { expectAnswers, RespClient } from '../../../redis/test/resp-client'
 import type { SimulatedCluster } from '../../src'
-import { OutputBudget } from '../../src/base/transport/output-budget'
-import { ClientSession } from '../../src/protocols/native/client-session'
-import { PARALLEL_KEYS_MAX } from '../../src/protocols/redis/resp-gateway'
-import { Scanner } from '../../src/replication/coordinator/scans/scanner'
-import { PAGE_BYTES_MAX } from '../../src/replication/replica/page-reader'
-import { KeyService } from '../../src/services/keys/key-service'
-import { connectClient, withCluster } from '../node/support'
-import { WireClient } from '../node/wire-client'
-import { expectAnswers, RespClient } from './redis/resp-client'
 
 /** With these, the first step of a turn uses up its slice. */
 const OPTIONS = { nodes: 1, seed: 1, tuning: { 'transport.slice-ms': 0 } }

@@ -1,11 +1,11 @@
 /** A node serves writes although it has missed a change of a keyspace's time to live. */
 import { insideOf } from '../../../../test/inside'
+import { connectClient, withCluster } from '../../../kv/test/node/support'
+import { WireClient } from '../../../kv/test/node/wire-client'
+import { RespClient } from '../../../redis/test/resp-client'
+import { followerOf } from '../../../tables/test/cql/cluster'
 import type { SimulatedCluster } from '../../src'
-import { connectClient, withCluster } from '../node/support'
-import { WireClient } from '../node/wire-client'
-import { followerOf } from '../tables/cluster'
 import { createKeyspaces, editKeyspace } from './keyspace-support'
-import { RespClient } from './redis/resp-client'
 
 const OPTIONS = { nodes: 3, seed: 1, node: { partitionBits: 10 } }
 

@@ -1,14 +1,14 @@
 import type { KeyspaceEdit } from '@cassiopeia/protocol'
 import { insideOf } from '../../../../test/inside'
+import { KeyService } from '../../../kv/src/services/keys/key-service'
+import { AccessWorld } from '../../../kv/test/cluster/access/support'
+import { connectClient, withCluster } from '../../../kv/test/node/support'
+import { WireClient } from '../../../kv/test/node/wire-client'
+import { type Internal, partsOf } from '../../../kv/test/replication/transactions/internals'
+import { Caller } from '../../../redis/test/permissions/support'
+import { encodeRequest, RespClient } from '../../../redis/test/resp-client'
 import type { SimulatedCluster } from '../../src'
-import { KeyService } from '../../src/services/keys/key-service'
-import { AccessWorld } from '../cluster/access/support'
-import { connectClient, withCluster } from '../node/support'
-import { WireClient } from '../node/wire-client'
-import { type Internal, partsOf } from '../replication/transactions/internals'
 import { createKeyspaces } from './keyspace-support'
-import { Caller } from './redis/permissions/support'
-import { encodeRequest, RespClient } from './redis/resp-client'
 
 const REFUSED = expect.stringContaining('CASSIO_NO_KEYSPACE')
 const OPTIONS = { seed: 1, node: { partitionBits: 10 } }

@@ -1,6 +1,6 @@
 import type { Network } from '@cassiopeia/env'
-import { cassandraAddresses } from '../../src/base/common/cassandra-addresses'
-import { type NodeOptions, parseNodeOptions } from '../../src/base/common/options'
+import { cassandraAddresses } from '../../../kv/src/base/common/cassandra-addresses'
+import { type NodeOptions, parseNodeOptions } from '../../../kv/src/base/common/options'
 
 test('the option cassandra: changes only defaults', () => {
   const parse = (options: Partial<NodeOptions>) =>

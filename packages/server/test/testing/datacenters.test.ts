@@ -6,9 +6,9 @@ import {
   keyspaceId,
   schemeOf,
 } from '@cassiopeia/protocol'
+import { allRows, applyChange } from '../../../kv/src/cluster/topology/map-change'
+import { connectClient } from '../../../kv/test/node/support'
 import { startCluster } from '../../src'
-import { allRows, applyChange } from '../../src/cluster/topology/map-change'
-import { connectClient } from '../node/support'
 
 it('test cluster: founded in two datacenters: has a scheme, latency and cuts', async () => {
   const cluster = await startCluster({

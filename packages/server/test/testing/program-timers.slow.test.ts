@@ -9,8 +9,8 @@ import { promisify } from 'node:util'
 import { CassioClient } from '@cassiopeia/client'
 import { CLIENT_DEADLINES } from '../../../../test/integration/world'
 import { byTier, deepTest } from '../../../../test/tiers'
+import { connectClient, withCluster } from '../../../kv/test/node/support'
 import { type SimulatedCluster, startCluster } from '../../src'
-import { connectClient, withCluster } from '../node/support'
 
 const realSetTimeout = setTimeout
 const realSetImmediate = setImmediate

@@ -1,5 +1,5 @@
+import { connectClient, withCluster } from '../../../kv/test/node/support'
 import type { SimulatedCluster } from '../../src'
-import { connectClient, withCluster } from '../node/support'
 
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS

@@ -1,12 +1,12 @@
 /** Stages the races of indexes that seeds meet too seldom. `planted/indexes.ts` names the tests. */
 import { CqlLevel } from '@cassiopeia/cql'
-import { StagedTail } from '../../../../packages/server/src/replication/repair/staged-tail'
-import { ChangeWriter } from '../../../../packages/server/src/services/tables/sweep/change-writer'
+import { StagedTail } from '../../../../packages/kv/src/replication/repair/staged-tail'
+import { ChangeWriter } from '../../../../packages/tables/src/sweep/change-writer'
 import {
   type TableOptions,
   type TableWorld,
   withTables,
-} from '../../../../packages/server/test/tables/cluster'
+} from '../../../../packages/tables/test/cql/cluster'
 import { deepTest } from '../../../tiers'
 import { storeOf } from '../../node-gauges'
 import type { Inside } from '../inside'

@@ -18,10 +18,10 @@ import {
   LOCAL_SLOTS,
 } from '@cassiopeia/protocol'
 import type { Node } from '@cassiopeia/server'
-import type { IndexService } from '../../../../packages/server/src/services/tables/indexes/index-service'
-import type { StoredIndex } from '../../../../packages/server/src/services/tables/indexes/stored-index'
-import { walk } from '../../../../packages/server/src/services/tables/indexes/walk'
 import { isLocalTable } from '../../../../packages/storage/src/table/table-info'
+import type { IndexService } from '../../../../packages/tables/src/indexes/index-service'
+import type { StoredIndex } from '../../../../packages/tables/src/indexes/stored-index'
+import { walk } from '../../../../packages/tables/src/indexes/walk'
 import { insideOf } from '../../../inside'
 import { nodeName } from '../../faults'
 import { viewOf } from '../../members/map-watch'

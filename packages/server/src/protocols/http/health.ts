@@ -1,5 +1,5 @@
+import { needOfRoute } from '@cassiopeia/kv'
 import { type ConsistencyLevel, parseConsistencyLevel } from '@cassiopeia/protocol'
-import { needOfRoute } from '../../cluster/access/needs/http'
 
 /** A node knows at once whether it is ready. A machine has to ask its lanes. */
 interface Readiness {

@@ -6,12 +6,10 @@ import {
   HttpServer,
   type HttpStream,
 } from '@cassiopeia/env'
-import { ConnectionSlot } from '../../cluster/access/user-quotas'
-import type { HealthSource } from '../../cluster/health/readiness'
-import type { NodeContext } from '../../services/keys/node-context'
+import { ConnectionSlot, type HealthSource, type NodeContext } from '@cassiopeia/kv'
+import type { RespGateway } from '@cassiopeia/redis'
+import type { CqlLoader } from '@cassiopeia/tables'
 import type { SqlService } from '../../services/sql/sql-service'
-import type { CqlLoader } from '../cql/cql-loader'
-import type { RespGateway } from '../redis/resp-gateway'
 import type { Api, Gate } from './api'
 import { AnonymousOutput } from './exchange/anonymous-output'
 import { HttpSession } from './exchange/http-session'

@@ -1,8 +1,11 @@
 import { type Connection, type Http2Link, Http2Server, type Timer } from '@cassiopeia/env'
-import type { InboundConnection } from '../../base/transport/inbound-connection'
-import { type OutputHolder, OutputShare } from '../../base/transport/output-budget'
-import { ConnectionSlot } from '../../cluster/access/user-quotas'
-import type { NodeContext } from '../../services/keys/node-context'
+import {
+  ConnectionSlot,
+  type InboundConnection,
+  type NodeContext,
+  type OutputHolder,
+  OutputShare,
+} from '@cassiopeia/kv'
 import type { AnonymousOutput, AnonymousReader } from './exchange/anonymous-output'
 import type { HttpSession } from './exchange/http-session'
 

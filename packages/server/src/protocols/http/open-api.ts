@@ -1,6 +1,5 @@
+import { needOfRoute, VERSION } from '@cassiopeia/kv'
 import { ERROR_CODES } from '@cassiopeia/protocol'
-import { VERSION } from '../../base/common/version'
-import { needOfRoute } from '../../cluster/access/needs/http'
 import type { Parameter } from './exchange/parameters'
 import { PROBLEM_TYPE } from './exchange/problem'
 import { type HeaderDoc, nameOf, type Route, type Schema } from './exchange/route'

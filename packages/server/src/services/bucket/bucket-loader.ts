@@ -1,7 +1,6 @@
 import type { ChunkName } from '@cassiopeia/files'
+import type { BucketCounts, Finding } from '@cassiopeia/kv'
 import { type FilesLoad, LOCAL_FILES } from '@cassiopeia/protocol'
-import type { Finding } from '../../cluster/health/own-problems'
-import type { BucketCounts } from '../reports/metric'
 import type { BucketService, BucketServiceParts } from './bucket-service'
 import type { ProbeAnswer } from './shared-bucket'
 

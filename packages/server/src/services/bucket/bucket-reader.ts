@@ -16,8 +16,8 @@ import {
   OBJECT_CHUNKS,
   objectOf,
 } from '@cassiopeia/files'
+import type { RequestBudget } from '@cassiopeia/kv'
 import { BoundedMap, CassioError } from '@cassiopeia/protocol'
-import type { RequestBudget } from '../keys/request-budget'
 
 /** Limits reads in progress, including those that wait for memory: about one per download. */
 const READS_MAX = 1_024

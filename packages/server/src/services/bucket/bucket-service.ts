@@ -4,22 +4,25 @@ import type { Bucket } from '@cassiopeia/bucket'
 import { type Ports, Sleeper, tuningOf } from '@cassiopeia/env'
 import type { ChunkName } from '@cassiopeia/files'
 import {
+  BUCKET_MOVER_BYTES,
+  BUCKET_READS_BYTES_MIN,
+  type BucketCounts,
+  type ClusterView,
+  type Finding,
+  type MemberLoads,
+  type Membership,
+  type NodeContext,
+  type PeerCalls,
+  RequestBudget,
+} from '@cassiopeia/kv'
+import {
   CassioError,
   type FilesLoad,
   type FilesProgress,
   type FilesSetting,
 } from '@cassiopeia/protocol'
-import { BUCKET_MOVER_BYTES, BUCKET_READS_BYTES_MIN } from '../../base/common/memory-plan'
-import type { PeerCalls } from '../../base/transport/peer-calls'
-import type { MemberLoads } from '../../cluster/gossip/member-loads'
-import type { Finding } from '../../cluster/health/own-problems'
-import type { ClusterView } from '../../cluster/topology/cluster-view'
-import type { Membership } from '../../cluster/topology/membership'
 import { hasTurn } from '../files/file-sweeper'
 import { NodeFileStore, ReplicaFileStore } from '../files/node-file-store'
-import type { NodeContext } from '../keys/node-context'
-import { RequestBudget } from '../keys/request-budget'
-import type { BucketCounts } from '../reports/metric'
 import { BucketReader } from './bucket-reader'
 import { FILE_BYTES_MIN, isSameSetting } from './copy-core'
 import { MoverPass } from './mover-pass'

@@ -1,4 +1,5 @@
 import type { Bucket } from '@cassiopeia/bucket'
+import type { ClusterView, MemberLoads, Membership } from '@cassiopeia/kv'
 import {
   CassioError,
   FeatureLevel,
@@ -7,9 +8,6 @@ import {
   isFilesSetting,
   LOCAL_FILES,
 } from '@cassiopeia/protocol'
-import type { MemberLoads } from '../../cluster/gossip/member-loads'
-import type { ClusterView } from '../../cluster/topology/cluster-view'
-import type { Membership } from '../../cluster/topology/membership'
 import { agreedSetting, isSameSetting } from './copy-core'
 import { namesOf, type SharedBucket, withProbe } from './shared-bucket'
 

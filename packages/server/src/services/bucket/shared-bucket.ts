@@ -1,10 +1,7 @@
 import type { Bucket } from '@cassiopeia/bucket'
 import type { Random } from '@cassiopeia/env'
+import type { ClusterView, MemberLoads, Membership, PeerCalls } from '@cassiopeia/kv'
 import { CassioError, FeatureLevel, LOCAL_FILES } from '@cassiopeia/protocol'
-import type { PeerCalls } from '../../base/transport/peer-calls'
-import type { MemberLoads } from '../../cluster/gossip/member-loads'
-import type { ClusterView } from '../../cluster/topology/cluster-view'
-import type { Membership } from '../../cluster/topology/membership'
 
 /**
  * Proves that an address means the same bucket to all live members. Each node finds the S3 server

@@ -1,3 +1,4 @@
+import type { ReservedKeys } from '@cassiopeia/kv'
 import {
   afterPrefix,
   COLOCATED_KEY_PREFIX,
@@ -12,7 +13,6 @@ import {
   tokenOfPartition,
 } from '@cassiopeia/protocol'
 import { type CellStore, Visit } from '@cassiopeia/storage'
-import type { ReservedKeys } from '../../replication/replica/compat/reserved-keys'
 
 /** A search stops at this many keys, which bounds its memory. A later search finds the rest. */
 export const LEFTOVERS_MAX = 1_000

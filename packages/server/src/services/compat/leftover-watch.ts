@@ -1,8 +1,5 @@
+import { type ClusterView, type Finding, keyText, type ReservedKeys } from '@cassiopeia/kv'
 import { CassioError } from '@cassiopeia/protocol'
-import { keyText } from '../../cluster/access/key-text'
-import type { Finding } from '../../cluster/health/own-problems'
-import type { ClusterView } from '../../cluster/topology/cluster-view'
-import type { ReservedKeys } from '../../replication/replica/compat/reserved-keys'
 import { findLeftovers, LEFTOVERS_MAX, type Leftover } from './find-leftovers'
 import type { RenameParts } from './rename-leftover'
 

@@ -1,4 +1,12 @@
 import {
+  type ClusterView,
+  type KeyService,
+  type PeerCalls,
+  parsePageAnswer,
+  type RepairService,
+  readPage,
+} from '@cassiopeia/kv'
+import {
   CassioError,
   CELL_STAMP_AT,
   CellFlag,
@@ -14,12 +22,6 @@ import {
   writeCell,
 } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
-import type { PeerCalls } from '../../base/transport/peer-calls'
-import type { ClusterView } from '../../cluster/topology/cluster-view'
-import { parsePageAnswer } from '../../replication/coordinator/scans/scan-messages'
-import type { RepairService } from '../../replication/repair/repair-service'
-import { readPage } from '../../replication/replica/page-reader'
-import type { KeyService } from '../keys/key-service'
 import type { Leftover } from './find-leftovers'
 
 const TIMEOUT_MS = 10_000

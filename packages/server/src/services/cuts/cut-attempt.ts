@@ -1,4 +1,5 @@
 import type { Timers } from '@cassiopeia/env'
+import { type ClusterView, downCause, type Membership, type Row, votersOf } from '@cassiopeia/kv'
 import {
   CassioError,
   type ClusterMap,
@@ -7,9 +8,6 @@ import {
   type NodeCause,
   type ReadGroup,
 } from '@cassiopeia/protocol'
-import { type ClusterView, downCause, type Row } from '../../cluster/topology/cluster-view'
-import type { Membership } from '../../cluster/topology/membership'
-import { votersOf } from '../../cluster/topology/voters'
 import { type CutPeer, type Held, type Prepared, QUICK_STEP_MS, SLOW_STEP_MS } from './cut-peer'
 import { oldestProof, oldestProofIn, partitionsOf } from './cut-proofs'
 import {

@@ -1,3 +1,4 @@
+import { type Fields, fieldsOf, PeerInterface } from '@cassiopeia/kv'
 import {
   type CutKeepParams,
   type CutPageParams,
@@ -5,7 +6,6 @@ import {
   type PackedPage,
   type TombstoneHold,
 } from '@cassiopeia/protocol'
-import { type Fields, fieldsOf, PeerInterface } from '../../cluster/topology/peer-interface'
 
 /** A node's part in a cut, the cluster-wide snapshot of a backup. See `cut-attempt.ts`. */
 export interface CutPeer {

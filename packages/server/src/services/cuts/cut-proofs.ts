@@ -1,7 +1,5 @@
+import { type ClusterView, partitionsFrom, type RepairCutoffs } from '@cassiopeia/kv'
 import { keyspaceNumber } from '@cassiopeia/protocol'
-import type { ClusterView } from '../../cluster/topology/cluster-view'
-import { partitionsFrom } from '../../cluster/topology/keyspace-blocks'
-import type { RepairCutoffs } from '../../replication/replica/repair-cutoffs'
 import { PROOF_BYTES, type Prepared } from './cut-peer'
 
 /**

@@ -1,5 +1,5 @@
+import { quorumOf, type Row } from '@cassiopeia/kv'
 import { ConsistencyLevel, type ReadGroup, replicaBits } from '@cassiopeia/protocol'
-import { quorumOf, type Row } from '../../cluster/topology/cluster-view'
 
 /**
  * Decides whether a cut, the cluster-wide snapshot of a backup, is valid. Pure.

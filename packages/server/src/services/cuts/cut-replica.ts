@@ -1,5 +1,12 @@
 import { type Ports, type Timer, tuningOf } from '@cassiopeia/env'
 import {
+  activeHolds,
+  type Membership,
+  pageBytesOf,
+  type RepairCutoffs,
+  type RepairState,
+} from '@cassiopeia/kv'
+import {
   CassioError,
   type CutKeepParams,
   type CutPageParams,
@@ -8,11 +15,6 @@ import {
   PIN_IDLE_MS,
 } from '@cassiopeia/protocol'
 import type { CellStore, StoreHold } from '@cassiopeia/storage'
-import { activeHolds } from '../../cluster/members/backups/tombstone-holds'
-import type { Membership } from '../../cluster/topology/membership'
-import type { RepairState } from '../../replication/repair/repair-state'
-import { pageBytesOf } from '../../replication/replica/page-reader'
-import type { RepairCutoffs } from '../../replication/replica/repair-cutoffs'
 import {
   type CutPeer,
   type Held,

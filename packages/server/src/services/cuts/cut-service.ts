@@ -1,5 +1,21 @@
 import type { Ports } from '@cassiopeia/env'
 import {
+  activeHolds,
+  audited,
+  type ClusterView,
+  confirmMap,
+  type Fields,
+  fieldsOf,
+  HOLD_LAPSE_MS,
+  type HoldEdit,
+  type Login,
+  type LoopTime,
+  type MembersService,
+  type PeerCalls,
+  type Stamper,
+  votersOf,
+} from '@cassiopeia/kv'
+import {
   BACKUP_TEXT_LENGTH_MAX,
   CassioError,
   type ClusterMap,
@@ -17,21 +33,6 @@ import {
   type ReadGroup,
   storedAccess,
 } from '@cassiopeia/protocol'
-import type { Stamper } from '../../base/clock/stamper'
-import type { LoopTime } from '../../base/transport/loop-time'
-import type { PeerCalls } from '../../base/transport/peer-calls'
-import { audited } from '../../cluster/access/access-calls'
-import type { Login } from '../../cluster/access/login'
-import {
-  activeHolds,
-  HOLD_LAPSE_MS,
-  type HoldEdit,
-} from '../../cluster/members/backups/tombstone-holds'
-import type { MembersService } from '../../cluster/members/members-service'
-import type { ClusterView } from '../../cluster/topology/cluster-view'
-import { confirmMap } from '../../cluster/topology/confirm-map'
-import { type Fields, fieldsOf } from '../../cluster/topology/peer-interface'
-import { votersOf } from '../../cluster/topology/voters'
 import { CutAttempt, type CutAttemptParts, type HeldBlock, type ValidCut } from './cut-attempt'
 import { CUT_PEERS, type CutPeer, hasId, QUICK_STEP_MS } from './cut-peer'
 import { countingSeats } from './cut-quorum'

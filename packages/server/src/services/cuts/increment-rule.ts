@@ -1,5 +1,5 @@
+import { fieldsOf } from '@cassiopeia/kv'
 import { type HoldEnd, pack, type RepositoryRecord, unpack } from '@cassiopeia/protocol'
-import { fieldsOf } from '../../cluster/topology/peer-interface'
 import type { Held } from './cut-peer'
 
 /**

@@ -1,4 +1,5 @@
 import { CHUNK_KEYS, isFileContent } from '@cassiopeia/files'
+import { encodeEnds, isLeftover } from '@cassiopeia/kv'
 import {
   afterPrefix,
   CELL_STAMP_AT,
@@ -16,8 +17,6 @@ import {
   stampMs,
 } from '@cassiopeia/protocol'
 import { type ScanRange, type StorePin, Visit } from '@cassiopeia/storage'
-import { isLeftover } from '../../replication/replica/compat/reserved-keys'
-import { encodeEnds } from '../../replication/replica/page-reader'
 
 /** A page ends once it has skipped this many unchanged or unwanted cells, to avoid timeouts. */
 export const SKIPPED_CELLS_MAX = 200_000

@@ -1,6 +1,6 @@
 import type { Files } from '@cassiopeia/files'
+import type { ClusterView } from '@cassiopeia/kv'
 import { isHomeIn } from '@cassiopeia/protocol'
-import type { ClusterView } from '../../cluster/topology/cluster-view'
 
 const FIRST_AFTER_MS = 600_000
 const EVERY_MS = 3_600_000

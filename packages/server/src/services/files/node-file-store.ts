@@ -1,5 +1,6 @@
 import { sleep } from '@cassiopeia/env'
 import type { Decide, FileStore, FoundRecord, ReadScope } from '@cassiopeia/files'
+import type { NodeContext } from '@cassiopeia/kv'
 import {
   type ConsistencyCode,
   ConsistencyLevel,
@@ -10,7 +11,6 @@ import {
   type ScanParams,
   ValueKind,
 } from '@cassiopeia/protocol'
-import type { NodeContext } from '../keys/node-context'
 
 const LEVELS: Readonly<Record<ReadScope, ConsistencyCode>> = Object.freeze({
   one: ConsistencyLevel.ONE,

@@ -1,3 +1,4 @@
+import type { Effect, KeyState } from '@cassiopeia/kv'
 import {
   isDeletedRow,
   isLeased,
@@ -5,7 +6,6 @@ import {
   type StampText,
   type StoredValue,
 } from '@cassiopeia/protocol'
-import type { Effect, KeyState } from '../../replication/paxos/operations/advance'
 
 /**
  * The rules for what a lease may do to a key. Each rule runs inside an atomic operation on the key.

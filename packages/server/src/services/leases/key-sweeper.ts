@@ -1,16 +1,18 @@
 import type { Timers } from '@cassiopeia/env'
 import {
+  type KeyState,
+  type PeerCalls,
+  PeerInterface,
+  type PeerLink,
+  type SerialService,
+} from '@cassiopeia/kv'
+import {
   isFence,
   KEY_BYTES_MAX,
   keysOfSession,
   type LeaseSession,
   type Moment,
 } from '@cassiopeia/protocol'
-import type { PeerCalls } from '../../base/transport/peer-calls'
-import type { PeerLink } from '../../base/transport/peer-link'
-import { PeerInterface } from '../../cluster/topology/peer-interface'
-import type { KeyState } from '../../replication/paxos/operations/advance'
-import type { SerialService } from '../../replication/paxos/serial-service'
 import { FenceRules } from './fence-rules'
 import type { LeaseStore } from './lease-store'
 

@@ -1,5 +1,13 @@
 import { type ConcurrencyLimit, forEachLimited, sleep, type Timers } from '@cassiopeia/env'
 import {
+  checkWritable,
+  expiringWithoutDefault,
+  type KeyState,
+  type Login,
+  levelIn,
+  type NodeContext,
+} from '@cassiopeia/kv'
+import {
   asUnknown,
   CassioError,
   ConsistencyLevel,
@@ -24,11 +32,6 @@ import {
   type StampText,
   type StoredValue,
 } from '@cassiopeia/protocol'
-import type { Login } from '../../cluster/access/login'
-import type { KeyState } from '../../replication/paxos/operations/advance'
-import type { NodeContext } from '../keys/node-context'
-import { checkWritable } from '../keys/request-guards'
-import { expiringWithoutDefault, levelIn } from '../keys/serial-call'
 import { FenceRules } from './fence-rules'
 import type { KeySweeper } from './key-sweeper'
 import {

@@ -1,3 +1,4 @@
+import { isStamp, isValue, keyText, type Login } from '@cassiopeia/kv'
 import {
   BACKUP_LEASE_PREFIX,
   CassioError,
@@ -24,9 +25,6 @@ import {
   type Permissions,
   withoutKeyspace,
 } from '@cassiopeia/protocol'
-import { keyText } from '../../cluster/access/key-text'
-import type { Login } from '../../cluster/access/login'
-import { isStamp, isValue } from '../keys/serial-call'
 
 /** Parses and validates the parameters of clients' calls. The parsers throw CASSIO_INVALID. */
 

@@ -1,8 +1,6 @@
+import { type ClusterView, type ForwardedCall, type Forwarder, fieldsOf } from '@cassiopeia/kv'
 import { partitionOfKey } from '@cassiopeia/placement'
 import { CassioError, isHomeIn, type PermissionList, Permissions } from '@cassiopeia/protocol'
-import type { ClusterView } from '../../cluster/topology/cluster-view'
-import { fieldsOf } from '../../cluster/topology/peer-interface'
-import type { ForwardedCall, Forwarder } from '../../replication/paxos/forwarder'
 import { type LeaseUser, parseLeaseName } from './lease-checks'
 
 const METHODS = ['lease-take', 'lease-write', 'lease-release'] as const

@@ -1,5 +1,6 @@
 import type { Logger, Random, RepeatedLines, Timer, Timers, TimeSkips } from '@cassiopeia/env'
 import { ConcurrencyLimit } from '@cassiopeia/env'
+import type { KeyState } from '@cassiopeia/kv'
 import {
   LEASE_CALL_MS_MAX,
   type LeaseRecord,
@@ -7,7 +8,6 @@ import {
   type StampText,
   stampMs,
 } from '@cassiopeia/protocol'
-import type { KeyState } from '../../replication/paxos/operations/advance'
 import type { KeySweeper } from './key-sweeper'
 import { LeaseExpiry, type Liveness } from './lease-expiry'
 import type { LeaseLimit } from './lease-limit'

@@ -1,5 +1,5 @@
+import type { NodeContext } from '@cassiopeia/kv'
 import { CassioError, ConsistencyLevel } from '@cassiopeia/protocol'
-import type { NodeContext } from '../keys/node-context'
 import { FULL_KEY } from './lease-record'
 import { bytesValue, type LeaseStore } from './lease-store'
 

@@ -1,12 +1,14 @@
+import type {
+  ClusterView,
+  LeaseCounts,
+  Login,
+  NodeContext,
+  PeerCalls,
+  SerialService,
+} from '@cassiopeia/kv'
 import { partitionOfKeyAt } from '@cassiopeia/placement'
 import { inKeyspace, isHomeIn, keyHash, type LeaseMethod } from '@cassiopeia/protocol'
 import type { CellStore, ReadSink } from '@cassiopeia/storage'
-import type { PeerCalls } from '../../base/transport/peer-calls'
-import type { Login } from '../../cluster/access/login'
-import type { ClusterView } from '../../cluster/topology/cluster-view'
-import type { SerialService } from '../../replication/paxos/serial-service'
-import type { NodeContext } from '../keys/node-context'
-import type { LeaseCounts } from '../reports/metric'
 import { IN_USE_KEY } from './lease-record'
 import type { LeaseService } from './lease-service'
 

@@ -1,11 +1,13 @@
 import { ConcurrencyLimit } from '@cassiopeia/env'
+import {
+  checkWritable,
+  type LeaseCounts,
+  type Login,
+  type NodeContext,
+  type PeerCalls,
+  type SerialService,
+} from '@cassiopeia/kv'
 import type { LeaseMethod } from '@cassiopeia/protocol'
-import type { PeerCalls } from '../../base/transport/peer-calls'
-import type { Login } from '../../cluster/access/login'
-import type { SerialService } from '../../replication/paxos/serial-service'
-import type { NodeContext } from '../keys/node-context'
-import { checkWritable } from '../keys/request-guards'
-import type { LeaseCounts } from '../reports/metric'
 import { KeySweeper, SharedSweep, SWEEP_PEERS, type SweepPeer } from './key-sweeper'
 import { HeartbeatGroups, LeaseCalls, type SharedParts } from './lease-calls'
 import { parseKeyspaceId } from './lease-checks'

@@ -1,4 +1,5 @@
 import type { ConcurrencyLimit } from '@cassiopeia/env'
+import type { Effect, KeyState, NodeContext, SerialService } from '@cassiopeia/kv'
 import { partitionOfKey } from '@cassiopeia/placement'
 import {
   CassioError,
@@ -21,9 +22,6 @@ import {
   stampText,
   ValueKind,
 } from '@cassiopeia/protocol'
-import type { Effect, KeyState } from '../../replication/paxos/operations/advance'
-import type { SerialService } from '../../replication/paxos/serial-service'
-import type { NodeContext } from '../keys/node-context'
 import {
   heartbeatKeyOf,
   heldSession,

@@ -1,8 +1,6 @@
+import { feedName, type NodeContext, type WatchLevel } from '@cassiopeia/kv'
 import { Mirror } from '@cassiopeia/mirror'
 import { CassioError } from '@cassiopeia/protocol'
-import type { WatchLevel } from '../../replication/watch/watched-replicas'
-import { feedName } from '../../replication/watch/watches'
-import type { NodeContext } from '../keys/node-context'
 import { nodeSource, type PrefixFilter } from './node-source'
 
 /** A mirror (see `NodeMirrors`), and the number of callers that use it. */

@@ -1,4 +1,5 @@
 import { Sleeper } from '@cassiopeia/env'
+import { cellOf, type NodeContext, prefixesOf, type Watcher, type WatchLevel } from '@cassiopeia/kv'
 import type { MirrorSource, SourceEvent, SourceWatch } from '@cassiopeia/mirror'
 import {
   ChangeMark,
@@ -7,11 +8,6 @@ import {
   type ScanCursor,
   type ScanParams,
 } from '@cassiopeia/protocol'
-import { prefixesOf } from '../../replication/watch/filter'
-import type { WatchLevel } from '../../replication/watch/watched-replicas'
-import type { Watcher } from '../../replication/watch/watcher'
-import { cellOf } from '../keys/collection-reader'
-import type { NodeContext } from '../keys/node-context'
 
 /** The keys with one prefix, or with one of several. */
 export type PrefixFilter = { readonly prefix: Buffer } | PrefixesFilter

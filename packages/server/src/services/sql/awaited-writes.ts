@@ -1,4 +1,5 @@
 import { forEachLimited, within } from '@cassiopeia/env'
+import { type NodeContext, readVersion } from '@cassiopeia/kv'
 import {
   CassioError,
   CELL_STAMP_AT,
@@ -10,8 +11,6 @@ import {
   type SqlTerms,
   unpackCells,
 } from '@cassiopeia/protocol'
-import { readVersion } from '../../replication/watch/feed-reads'
-import type { NodeContext } from '../keys/node-context'
 import { HomeChanges } from './home-changes'
 import type { NodeView, SqlRequest } from './node-view'
 

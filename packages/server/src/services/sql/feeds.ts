@@ -1,4 +1,5 @@
 import { Sleeper, type Timer, type Timers } from '@cassiopeia/env'
+import type { Login } from '@cassiopeia/kv'
 import {
   CassioError,
   errorToWire,
@@ -6,7 +7,6 @@ import {
   type SqlChangesParams,
   type SqlFeedTarget,
 } from '@cassiopeia/protocol'
-import type { Login } from '../../cluster/access/login'
 import type { SqlListener, SqlStream } from './node-view'
 import { UnsentOutput, type UnsentTotal } from './unsent-output'
 

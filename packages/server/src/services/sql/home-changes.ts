@@ -1,4 +1,5 @@
 import { Sleeper } from '@cassiopeia/env'
+import type { NodeContext, Watcher } from '@cassiopeia/kv'
 import {
   CassioError,
   cellWithoutValue,
@@ -7,8 +8,6 @@ import {
   SQL_KEY_PREFIX,
   unpackCells,
 } from '@cassiopeia/protocol'
-import type { Watcher } from '../../replication/watch/watcher'
-import type { NodeContext } from '../keys/node-context'
 
 const START: ScanCursor = Object.freeze({ partition: 0 })
 const PAGE_CELLS = 1_000

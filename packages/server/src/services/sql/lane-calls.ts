@@ -5,8 +5,9 @@
  * All subscriptions of a lane share one feed, as those of an SDK client do. If a poll of the feed
  * fails, events may be lost, so all its subscriptions end.
  */
+
+import type { ForwardedLogin } from '@cassiopeia/kv'
 import type { SqlChangesParams, SqlFeedTarget, WireError } from '@cassiopeia/protocol'
-import type { ForwardedLogin } from '../../cluster/access/login'
 import type { SqlRequest } from './node-view'
 import type { Resumable } from './resumable'
 import type { Encoded, RequestMethod, SubscribeMethod } from './thread/messages'

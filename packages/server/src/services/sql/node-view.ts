@@ -1,4 +1,5 @@
 import { type Ports, readSqliteBinary, type Timer, type WorkerHandle } from '@cassiopeia/env'
+import type { Login, NodeContext, WatchLevel } from '@cassiopeia/kv'
 import {
   CassioError,
   errorFromWire,
@@ -6,9 +7,6 @@ import {
   isLocalLevel,
   type TransactionParams,
 } from '@cassiopeia/protocol'
-import type { Login } from '../../cluster/access/login'
-import type { WatchLevel } from '../../replication/watch/watched-replicas'
-import type { NodeContext } from '../keys/node-context'
 import type { ResumableIds } from './resumable'
 import { accessOf, checkCommit } from './sql-access'
 import { StoreCalls } from './store-calls'

@@ -1,3 +1,4 @@
+import type { Login } from '@cassiopeia/kv'
 import {
   beginsWith,
   SQL_KEY_PREFIX,
@@ -5,7 +6,6 @@ import {
   type SqlAccess,
   type TransactionParams,
 } from '@cassiopeia/protocol'
-import type { Login } from '../../cluster/access/login'
 
 /**
  * Permissions in SQL. A caller sees a table only if it may read all of the table's keys. Each

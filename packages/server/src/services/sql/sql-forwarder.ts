@@ -1,8 +1,6 @@
 import { sleep } from '@cassiopeia/env'
+import type { NodeContext, PeerCalls, PeerLink } from '@cassiopeia/kv'
 import { CassioError, type ErrorCode, errorFromWire, machineOf } from '@cassiopeia/protocol'
-import type { PeerCalls } from '../../base/transport/peer-calls'
-import type { PeerLink } from '../../base/transport/peer-link'
-import type { NodeContext } from '../keys/node-context'
 import {
   CALL_GRACE_MS,
   type ForwardedRequest,

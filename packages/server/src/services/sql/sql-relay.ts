@@ -1,7 +1,6 @@
 import type { Timer } from '@cassiopeia/env'
+import { Login, type NodeContext } from '@cassiopeia/kv'
 import { CassioError, invalid, sumOf } from '@cassiopeia/protocol'
-import { Login } from '../../cluster/access/login'
-import type { NodeContext } from '../keys/node-context'
 import { SqlFeeds } from './feeds'
 import {
   CALL_GRACE_MS,

@@ -1,17 +1,20 @@
 import type { Ports, Timer } from '@cassiopeia/env'
 import {
+  checkWritable,
+  countsOutside,
+  type Login,
+  type NodeContext,
+  type PeerCalls,
+  type WatchLevel,
+  watchLevelFor,
+} from '@cassiopeia/kv'
+import {
   CassioError,
   ConsistencyLevel,
   type SqlChangesAnswer,
   type SqlMethod,
   sumOf,
 } from '@cassiopeia/protocol'
-import type { PeerCalls } from '../../base/transport/peer-calls'
-import type { Login } from '../../cluster/access/login'
-import { countsOutside } from '../../replication/paxos/home/home-replicas'
-import { type WatchLevel, watchLevelFor } from '../../replication/watch/watched-replicas'
-import type { NodeContext } from '../keys/node-context'
-import { checkWritable } from '../keys/request-guards'
 import { AwaitedWrites, hasAfter } from './awaited-writes'
 import { SqlFeeds } from './feeds'
 import {

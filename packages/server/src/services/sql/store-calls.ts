@@ -1,3 +1,4 @@
+import type { NodeContext, WatchLevel } from '@cassiopeia/kv'
 import type { SourceWatch } from '@cassiopeia/mirror'
 import {
   isLocalLevel,
@@ -8,8 +9,6 @@ import {
   type TransactionParams,
 } from '@cassiopeia/protocol'
 import type { FoundKey } from '@cassiopeia/sql'
-import type { WatchLevel } from '../../replication/watch/watched-replicas'
-import type { NodeContext } from '../keys/node-context'
 import { nodeSource, PAGE_MS } from '../mirrors/node-source'
 import type { StoreCall } from './thread/messages'
 

@@ -1,7 +1,7 @@
 import { makeToken, rightsOf } from '@cassiopeia/protocol'
 import { leastProcessorMs } from '../../../../../test/processor-time'
+import { withCluster } from '../../../../kv/test/node/support'
 import { credentialsIn } from '../../../src/protocols/http/exchange/credentials'
-import { withCluster } from '../../node/support'
 import { ask } from './http-client'
 
 const one = { nodes: 1, seed: 'http access' }

@@ -1,5 +1,5 @@
+import { WireClient } from '../../../../kv/test/node/wire-client'
 import { startCluster } from '../../../src'
-import { WireClient } from '../../node/wire-client'
 import { ask } from './http-client'
 import { basic, jsonOf, ROOT, SECRET, type Send, withUsers } from './users-support'
 

@@ -1,4 +1,4 @@
-import { withCluster } from '../../node/support'
+import { withCluster } from '../../../../kv/test/node/support'
 import { ask } from './http-client'
 
 const three = { nodes: 3, seed: 'http conditions' }

@@ -1,7 +1,7 @@
 import { byTier, deepTest } from '../../../../../test/tiers'
+import { withCluster } from '../../../../kv/test/node/support'
+import { WireClient } from '../../../../kv/test/node/wire-client'
 import type { SimulatedCluster } from '../../../src'
-import { withCluster } from '../../node/support'
-import { WireClient } from '../../node/wire-client'
 import { ask, parseAnswers } from './http-client'
 
 const one = { nodes: 1, seed: 'http connections' }

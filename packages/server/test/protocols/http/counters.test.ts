@@ -1,4 +1,4 @@
-import { connectClient, withCluster } from '../../node/support'
+import { connectClient, withCluster } from '../../../../kv/test/node/support'
 import { ask } from './http-client'
 
 test('http: counters: within bounds and a time, as by the SDK', async () => {

@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto'
+import { connectClient, withCluster } from '../../../../kv/test/node/support'
+import { WireClient } from '../../../../kv/test/node/wire-client'
 import type { SimulatedCluster } from '../../../src'
 import { NodeFileStore } from '../../../src/services/files/node-file-store'
-import { connectClient, withCluster } from '../../node/support'
-import { WireClient } from '../../node/wire-client'
 import { type Answer, ask, linesOf } from './http-client'
 
 const three = { nodes: 3, seed: 'http files' }

@@ -1,5 +1,5 @@
-import { withCluster } from '../../node/support'
-import { WireClient } from '../../node/wire-client'
+import { withCluster } from '../../../../kv/test/node/support'
+import { WireClient } from '../../../../kv/test/node/wire-client'
 import { ask, parseAnswers } from './http-client'
 
 const one = { nodes: 1, seed: 'http framing' }

@@ -1,7 +1,7 @@
+import { withCluster } from '../../../../kv/test/node/support'
+import { WireClient } from '../../../../kv/test/node/wire-client'
+import { errorText, RespClient } from '../../../../redis/test/resp-client'
 import type { SimulatedCluster } from '../../../src'
-import { withCluster } from '../../node/support'
-import { WireClient } from '../../node/wire-client'
-import { errorText, RespClient } from '../redis/resp-client'
 import { type Answer, parseAnswers as parse } from './http-client'
 
 const one = { nodes: 1, seed: 'health' }

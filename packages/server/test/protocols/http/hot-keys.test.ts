@@ -1,5 +1,5 @@
-import { connectClient, withCluster } from '../../node/support'
-import { RespClient } from '../redis/resp-client'
+import { connectClient, withCluster } from '../../../../kv/test/node/support'
+import { RespClient } from '../../../../redis/test/resp-client'
 import { ask } from './http-client'
 
 interface Found {

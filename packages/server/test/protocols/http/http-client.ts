@@ -1,5 +1,5 @@
+import { WireClient } from '../../../../kv/test/node/wire-client'
 import type { SimulatedCluster } from '../../../src'
-import { WireClient } from '../../node/wire-client'
 
 export interface Answer {
   readonly status: number

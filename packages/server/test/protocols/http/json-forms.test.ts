@@ -1,6 +1,6 @@
 import { pack } from '@cassiopeia/protocol'
+import { connectClient, withCluster } from '../../../../kv/test/node/support'
 import type { SimulatedCluster } from '../../../src'
-import { connectClient, withCluster } from '../../node/support'
 import { type Answer, ask, linesOf } from './http-client'
 
 const one = { nodes: 1, seed: 'json forms' }

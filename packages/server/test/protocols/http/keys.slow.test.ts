@@ -1,6 +1,6 @@
 import { nodeVectors } from '@cassiopeia/placement'
-import { connectClient, withCluster } from '../../node/support'
-import { RespClient } from '../redis/resp-client'
+import { connectClient, withCluster } from '../../../../kv/test/node/support'
+import { RespClient } from '../../../../redis/test/resp-client'
 import { ask, linesOf } from './http-client'
 
 const three = { nodes: 3, seed: 'http keys' }

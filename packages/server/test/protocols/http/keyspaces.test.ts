@@ -1,8 +1,8 @@
 import { inKeyspace } from '@cassiopeia/protocol'
-import { withAccess } from '../../cluster/access/support'
-import { withCluster } from '../../node/support'
+import { withAccess } from '../../../../kv/test/cluster/access/support'
+import { withCluster } from '../../../../kv/test/node/support'
+import { RespClient } from '../../../../redis/test/resp-client'
 import { createKeyspaces, editKeyspace } from '../keyspace-support'
-import { RespClient } from '../redis/resp-client'
 import { ask, linesOf } from './http-client'
 
 describe('http keyspaces', () => {

@@ -1,6 +1,6 @@
+import { withCluster } from '../../../../kv/test/node/support'
+import { WireClient } from '../../../../kv/test/node/wire-client'
 import type { SimulatedCluster } from '../../../src'
-import { withCluster } from '../../node/support'
-import { WireClient } from '../../node/wire-client'
 import { parseAnswers } from './http-client'
 
 const MB = 1_000_000

@@ -1,5 +1,5 @@
 import { makeSessionId, makeToken, readToken, withSession } from '@cassiopeia/protocol'
-import { WireClient } from '../../node/wire-client'
+import { WireClient } from '../../../../kv/test/node/wire-client'
 import {
   bearer,
   type Headers,

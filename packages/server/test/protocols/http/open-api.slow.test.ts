@@ -1,8 +1,8 @@
 import { openapi } from '@apidevtools/openapi-schemas'
 import Ajv2020 from 'ajv/dist/2020'
+import { withCluster } from '../../../../kv/test/node/support'
+import { RespClient } from '../../../../redis/test/resp-client'
 import type { SimulatedCluster } from '../../../src'
-import { withCluster } from '../../node/support'
-import { RespClient } from '../redis/resp-client'
 import { ask, linesOf } from './http-client'
 
 interface Described {

@@ -1,12 +1,12 @@
 import { createHash } from 'node:crypto'
 import { makeToken } from '@cassiopeia/protocol'
+import { needOfRoute, ROUTE_NEEDS } from '../../../../kv/src/cluster/access/needs/http'
+import type { NodeContext } from '../../../../kv/src/services/keys/node-context'
+import { WireClient } from '../../../../kv/test/node/wire-client'
 import type { SimulatedCluster } from '../../../src'
-import { needOfRoute, ROUTE_NEEDS } from '../../../src/cluster/access/needs/http'
 import { allRoutes } from '../../../src/protocols/http/all-routes'
 import { nameOf } from '../../../src/protocols/http/exchange/route'
 import { HEALTH_PATHS } from '../../../src/protocols/http/health'
-import type { NodeContext } from '../../../src/services/keys/node-context'
-import { WireClient } from '../../node/wire-client'
 import { type Answer, linesOf, parseAnswers } from './http-client'
 import {
   basic,

@@ -1,6 +1,6 @@
+import { grant, passwordOf, SECRET, withAccess } from '../../../../kv/test/cluster/access/support'
+import { connectClient, withCluster } from '../../../../kv/test/node/support'
 import { NodeMirrors } from '../../../src/services/mirrors/node-mirrors'
-import { grant, passwordOf, SECRET, withAccess } from '../../cluster/access/support'
-import { connectClient, withCluster } from '../../node/support'
 import { ask, linesOf } from './http-client'
 
 const three = { nodes: 3, seed: 'present', node: { partitionBits: 10 } }

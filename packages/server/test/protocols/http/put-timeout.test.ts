@@ -1,9 +1,9 @@
+import { OutputShare } from '../../../../kv/src/base/transport/output-budget'
+import type { RequestBudget } from '../../../../kv/src/services/keys/request-budget'
+import { withCluster } from '../../../../kv/test/node/support'
+import { WireClient } from '../../../../kv/test/node/wire-client'
 import type { SimulatedCluster } from '../../../src'
-import { OutputShare } from '../../../src/base/transport/output-budget'
 import { BodyBudget } from '../../../src/protocols/http/exchange/body-budget'
-import type { RequestBudget } from '../../../src/services/keys/request-budget'
-import { withCluster } from '../../node/support'
-import { WireClient } from '../../node/wire-client'
 import { ask, parseAnswers } from './http-client'
 
 const TIMEOUT_MS = 5_000

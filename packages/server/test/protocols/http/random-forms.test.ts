@@ -1,7 +1,7 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import { chooseSeed } from '../../../../../test/seed'
-import { withCluster } from '../../node/support'
-import { WireClient } from '../../node/wire-client'
+import { withCluster } from '../../../../kv/test/node/support'
+import { WireClient } from '../../../../kv/test/node/wire-client'
 import { linesOf, parseAnswers } from './http-client'
 
 /** `CASSIO_TEST_SEED=7 npx jest packages/server/test/protocols/http/random-forms` repeats one. */

@@ -1,7 +1,7 @@
 import type { ClusterTraffic } from '@cassiopeia/protocol'
 import { insideOf } from '../../../../../test/inside'
+import { connectClient, withCluster } from '../../../../kv/test/node/support'
 import type { SimulatedCluster } from '../../../src'
-import { connectClient, withCluster } from '../../node/support'
 import { ask } from './http-client'
 
 async function trafficOf(cluster: SimulatedCluster): Promise<ClusterTraffic> {

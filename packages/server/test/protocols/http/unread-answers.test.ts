@@ -1,11 +1,11 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { OutputBudget, OutputShare } from '../../../src/base/transport/output-budget'
-import { ConnectionSlot, UserQuotas } from '../../../src/cluster/access/user-quotas'
+import { OutputBudget, OutputShare } from '../../../../kv/src/base/transport/output-budget'
+import { ConnectionSlot, UserQuotas } from '../../../../kv/src/cluster/access/user-quotas'
+import { KeyService } from '../../../../kv/src/services/keys/key-service'
+import { withCluster } from '../../../../kv/test/node/support'
+import { WireClient } from '../../../../kv/test/node/wire-client'
 import { HttpSession } from '../../../src/protocols/http/exchange/http-session'
-import { KeyService } from '../../../src/services/keys/key-service'
-import { withCluster } from '../../node/support'
-import { WireClient } from '../../node/wire-client'
 import { ask } from './http-client'
 
 const MIB = 1024 * 1024

@@ -1,6 +1,6 @@
 import { fileBytesMax } from '@cassiopeia/files'
+import { withCluster } from '../../../../kv/test/node/support'
 import type { SimulatedCluster } from '../../../src'
-import { withCluster } from '../../node/support'
 import { type Answer, ask } from './http-client'
 
 const three = { nodes: 3, seed: 'http uploads', node: { valueBytesMax: 4_096 } }

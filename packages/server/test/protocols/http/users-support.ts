@@ -1,5 +1,5 @@
+import { withCluster } from '../../../../kv/test/node/support'
 import type { SimulatedCluster } from '../../../src'
-import { withCluster } from '../../node/support'
 import { type Answer, ask } from './http-client'
 
 export const SECRET = 'a secret that is long enough'

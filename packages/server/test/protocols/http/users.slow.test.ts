@@ -1,5 +1,5 @@
 import { makeToken, narrowToken, rightsOf, secretName } from '@cassiopeia/protocol'
-import { WireClient } from '../../node/wire-client'
+import { WireClient } from '../../../../kv/test/node/wire-client'
 import { type Answer, parseAnswers } from './http-client'
 import {
   basic,

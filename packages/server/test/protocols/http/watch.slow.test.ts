@@ -1,8 +1,8 @@
 import { byTier, deepTest } from '../../../../../test/tiers'
-import { encodeCursor } from '../../../src/replication/watch/cursor'
-import { Watches } from '../../../src/replication/watch/watches'
-import { connectClient, withCluster } from '../../node/support'
-import { WireClient } from '../../node/wire-client'
+import { encodeCursor } from '../../../../kv/src/replication/watch/cursor'
+import { Watches } from '../../../../kv/src/replication/watch/watches'
+import { connectClient, withCluster } from '../../../../kv/test/node/support'
+import { WireClient } from '../../../../kv/test/node/wire-client'
 import { ask, linesOf, parseAnswers } from './http-client'
 
 const three = { nodes: 3, seed: 'http watch', node: { partitionBits: byTier(10, 12) } }

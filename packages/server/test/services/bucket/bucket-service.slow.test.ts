@@ -1,6 +1,6 @@
 import { httpCall } from '../../../../../test/sim/files/http-call'
 import { deepTest } from '../../../../../test/tiers'
-import { collect, failure } from '../../node/support'
+import { collect, failure } from '../../../../kv/test/node/support'
 import { ask } from '../../protocols/http/http-client'
 import { CONTENT, FILES, hashOf, KEY, withWorld } from './bucket-world'
 

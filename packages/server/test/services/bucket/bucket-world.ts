@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto'
 import { SimS3 } from '@cassiopeia/bucket'
 import type { CassioClient } from '@cassiopeia/client'
+import { collect, connectClient, withCluster } from '../../../../kv/test/node/support'
 import type { NodeOptions, SimulatedCluster } from '../../../src'
-import { collect, connectClient, withCluster } from '../../node/support'
 
 export const FILES = 's3://acme/files'
 const CHUNKS = Buffer.from('\xff\0cassiopeia-files\0c', 'latin1')

@@ -12,9 +12,9 @@ import {
 } from '@cassiopeia/files'
 import { CassioError, type FilesSetting } from '@cassiopeia/protocol'
 import { MemoryStore } from '../../../../files/test/memory-store'
+import { RequestBudget } from '../../../../kv/src/services/keys/request-budget'
 import { BucketReader } from '../../../src/services/bucket/bucket-reader'
 import { MoverPass } from '../../../src/services/bucket/mover-pass'
-import { RequestBudget } from '../../../src/services/keys/request-budget'
 
 export const KEEP_MS = 1_000
 export const [A, B, LOCAL] = ['s3://a/files', 's3://b/files', 'local']

@@ -1,5 +1,5 @@
 import type { RowMove } from '@cassiopeia/protocol'
-import type { Row } from '../../../src/cluster/topology/cluster-view'
+import type { Row } from '../../../../kv/src/cluster/topology/cluster-view'
 import { heldGroupsOf, readGroupsOf } from '../../../src/services/cuts/cut-quorum'
 
 function rowOf(holders: number[], factor: number, move?: RowMove, version = 1): Row {

@@ -1,7 +1,7 @@
 import { deepTest } from '../../../../../test/tiers'
-import type { ClusterView } from '../../../src/cluster/topology/cluster-view'
+import type { ClusterView } from '../../../../kv/src/cluster/topology/cluster-view'
+import { connectClient, withCluster } from '../../../../kv/test/node/support'
 import { FileSweeper } from '../../../src/services/files/file-sweeper'
-import { connectClient, withCluster } from '../../node/support'
 import { ask } from '../../protocols/http/http-client'
 
 const MINUTE_MS = 60_000

@@ -1,8 +1,8 @@
 import { CassioError, decodeLeaseRecord } from '@cassiopeia/protocol'
-import { SerialService } from '../../../src/replication/paxos/serial-service'
+import { SerialService } from '../../../../kv/src/replication/paxos/serial-service'
+import { withCluster } from '../../../../kv/test/node/support'
+import { interceptSteps } from '../../../../kv/test/replication/paxos/steps/steps'
 import { recordKeyOf } from '../../../src/services/leases/lease-record'
-import { withCluster } from '../../node/support'
-import { interceptSteps } from '../../replication/paxos/steps/steps'
 import { connect } from './support'
 
 const NAME = 'a'

@@ -1,14 +1,14 @@
 import type { CassioClient, WatchEvent } from '@cassiopeia/client'
 import { cellKey, LEASE_KEY_PREFIX, ReplicaOutcome } from '@cassiopeia/protocol'
 import { byTier, deepOnly, deepTest } from '../../../../../test/tiers'
+import { ABILITIES } from '../../../../kv/src/node/compat/abilities'
+import { Node } from '../../../../kv/src/node/node'
+import { LocalReplica } from '../../../../kv/src/replication/replica/local-replica'
+import { failure, withCluster } from '../../../../kv/test/node/support'
 import type { ClusterOptions, SimulatedCluster } from '../../../src'
-import { ABILITIES } from '../../../src/node/compat/abilities'
-import { Node } from '../../../src/node/node'
-import { LocalReplica } from '../../../src/replication/replica/local-replica'
 import { KeySweeper } from '../../../src/services/leases/key-sweeper'
 import { heartbeatKeyOf } from '../../../src/services/leases/lease-record'
 import { LeaseStore } from '../../../src/services/leases/lease-store'
-import { failure, withCluster } from '../../node/support'
 import { connect, keysIn, kill, leaderOf, metricOf } from './support'
 
 function withLeases(

@@ -2,9 +2,9 @@ import type { CassioClient } from '@cassiopeia/client'
 import { FeatureLevel, parseStamp, stampMs, ValueKind } from '@cassiopeia/protocol'
 import { testSeeds } from '../../../../../test/seed'
 import { byTier } from '../../../../../test/tiers'
+import type { SerialService } from '../../../../kv/src/replication/paxos/serial-service'
+import { withCluster } from '../../../../kv/test/node/support'
 import { type SimulatedCluster, startCluster } from '../../../src'
-import type { SerialService } from '../../../src/replication/paxos/serial-service'
-import { withCluster } from '../../node/support'
 import { connect, keysIn, kill } from './support'
 
 const node = { partitionBits: 10 }

@@ -1,8 +1,14 @@
 import type { ClientOptions } from '@cassiopeia/client'
 import { LEASE_KEY_PREFIX } from '@cassiopeia/protocol'
+import {
+  AccessWorld,
+  grant,
+  passwordOf,
+  SECRET,
+  withAccess,
+} from '../../../../kv/test/cluster/access/support'
+import { failure } from '../../../../kv/test/node/support'
 import { type SimulatedCluster, startCluster } from '../../../src'
-import { AccessWorld, grant, passwordOf, SECRET, withAccess } from '../../cluster/access/support'
-import { failure } from '../../node/support'
 import { connect, keysIn } from './support'
 
 const NAME = 'services/web/lease'

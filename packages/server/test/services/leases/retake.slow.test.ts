@@ -1,8 +1,8 @@
 import type { CassioClient, LeaseRetaken } from '@cassiopeia/client'
 import { CassioError } from '@cassiopeia/protocol'
+import { failure, withCluster } from '../../../../kv/test/node/support'
 import type { ClusterOptions, SimulatedCluster } from '../../../src'
 import { LeaseStore } from '../../../src/services/leases/lease-store'
-import { failure, withCluster } from '../../node/support'
 import { connect, keysIn, kill } from './support'
 
 const TTL_MS = 3_000

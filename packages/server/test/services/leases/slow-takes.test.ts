@@ -1,5 +1,5 @@
+import { withCluster } from '../../../../kv/test/node/support'
 import { LeaseStore } from '../../../src/services/leases/lease-store'
-import { withCluster } from '../../node/support'
 import { connect } from './support'
 
 const TTL_MS = 1_000

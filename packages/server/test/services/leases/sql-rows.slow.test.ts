@@ -1,4 +1,4 @@
-import { withCluster } from '../../node/support'
+import { withCluster } from '../../../../kv/test/node/support'
 import { insert, SCHEMA } from '../sql/support'
 import { connect } from './support'
 

@@ -1,7 +1,7 @@
 import type { AuditEntry, SqlChangesAnswer } from '@cassiopeia/protocol'
+import { grant, withAccess } from '../../../../kv/test/cluster/access/support'
+import { failure } from '../../../../kv/test/node/support'
 import type { SimulatedCluster } from '../../../src'
-import { grant, withAccess } from '../../cluster/access/support'
-import { failure } from '../../node/support'
 import { linesOf } from '../../protocols/http/http-client'
 import {
   basic,

@@ -1,8 +1,8 @@
 import type { CassioClient, SqlView } from '@cassiopeia/client'
 import { sqlite } from '@cassiopeia/sql'
 import { byTier } from '../../../../../test/tiers'
+import { connectClient, failure, withCluster } from '../../../../kv/test/node/support'
 import type { SimulatedCluster } from '../../../src'
-import { connectClient, failure, withCluster } from '../../node/support'
 import { insert, SCHEMA } from './support'
 
 type Writer = Pick<SqlView, 'write'>

@@ -5,9 +5,9 @@ import type {
   SqlSubscriptionEvent,
 } from '@cassiopeia/client'
 import type { KeyWrite } from '@cassiopeia/protocol'
+import { TwoPhaseCommit } from '../../../../kv/src/replication/transactions/two-phase-commit'
+import { WireClient } from '../../../../kv/test/node/wire-client'
 import type { SimulatedCluster } from '../../../src'
-import { TwoPhaseCommit } from '../../../src/replication/transactions/two-phase-commit'
-import { WireClient } from '../../node/wire-client'
 import type { Headers } from '../../protocols/http/users-support'
 
 export const SCHEMA = `CREATE TABLE items (id INTEGER PRIMARY KEY, name TEXT, data BLOB) STRICT;

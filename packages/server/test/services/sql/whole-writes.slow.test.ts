@@ -1,5 +1,5 @@
 import { sqlite } from '@cassiopeia/sql'
-import { connectClient, withCluster } from '../../node/support'
+import { connectClient, withCluster } from '../../../../kv/test/node/support'
 import { SCHEMA, untilHalfCommitted } from './support'
 
 const TOTAL = 'SELECT count(*) AS n, sum(amount) AS total FROM wages'

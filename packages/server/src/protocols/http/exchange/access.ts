@@ -1,5 +1,4 @@
-import type { Need } from '../../../cluster/access/needs/need'
-import type { KeyUse } from '../../../services/keys/request-guards'
+import type { KeyUse, Need } from '@cassiopeia/kv'
 import type { Exchange } from './exchange'
 import { HttpProblem } from './problem'
 import { keyIn } from './services'

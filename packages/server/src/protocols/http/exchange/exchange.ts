@@ -1,10 +1,13 @@
 import type { HttpRequest, HttpResponse } from '@cassiopeia/env'
+import {
+  type ClientKeyspace,
+  checkRequest,
+  type KeyUse,
+  type Login,
+  type NodeContext,
+  type Span,
+} from '@cassiopeia/kv'
 import { CassioError, type Permissions } from '@cassiopeia/protocol'
-import type { Span } from '../../../base/telemetry/tracing'
-import type { Login } from '../../../cluster/access/login'
-import type { ClientKeyspace } from '../../../services/keys/client-keyspace'
-import type { NodeContext } from '../../../services/keys/node-context'
-import { checkRequest, type KeyUse } from '../../../services/keys/request-guards'
 import { EVENTS, eventText, isSentAsEvent } from './event-stream'
 import { CallerGone, type HttpSession } from './http-session'
 import { type Headers, HttpProblem, PROBLEM_TYPE, problemDocument, problemOf } from './problem'

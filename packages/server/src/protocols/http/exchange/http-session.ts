@@ -5,16 +5,17 @@ import {
   type Timer,
   type Timers,
 } from '@cassiopeia/env'
-import { clientCertificateError } from '../../../base/transport/certificate-trust'
-import type { InboundConnection } from '../../../base/transport/inbound-connection'
 import {
+  type ConnectionSlot,
+  clientCertificateError,
+  type InboundConnection,
   type OutputBudget,
   type OutputHolder,
   OutputShare,
-} from '../../../base/transport/output-budget'
-import { type Progress, ProgressWatch } from '../../../base/transport/progress-watch'
-import type { ConnectionSlot } from '../../../cluster/access/user-quotas'
-import type { SilenceTimer } from '../../../services/keys/giving-up'
+  type Progress,
+  ProgressWatch,
+  type SilenceTimer,
+} from '@cassiopeia/kv'
 import type { AnonymousOutput, AnonymousReader } from './anonymous-output'
 import { HttpProblem, PROBLEM_TYPE, problemDocument, problemOf, tlsRequired } from './problem'
 

@@ -1,14 +1,17 @@
 import {
+  type Login,
+  type NodeContext,
+  type Origin,
+  originOf,
+  ownMachineAddress,
+} from '@cassiopeia/kv'
+import {
   CassioError,
   secretMatches,
   secretName,
   TOKEN_PREFIX,
   whitespaceDifference,
 } from '@cassiopeia/protocol'
-import { ownMachineAddress } from '../../../base/common/options'
-import { type Origin, originOf } from '../../../cluster/access/authorization'
-import type { Login } from '../../../cluster/access/login'
-import type { NodeContext } from '../../../services/keys/node-context'
 import { credentialsIn, type HttpCredentials } from './credentials'
 import { checkHost } from './cross-site'
 import type { Exchange } from './exchange'

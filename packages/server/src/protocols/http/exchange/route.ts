@@ -1,4 +1,4 @@
-import type { KeyUse } from '../../../services/keys/request-guards'
+import type { KeyUse } from '@cassiopeia/kv'
 import type { Exchange } from './exchange'
 import type { Parameters, ParameterValues } from './parameters'
 

@@ -1,13 +1,10 @@
+import { type NodeContext, PAGE_BYTES_MAX, RequestBudget, TimeSlices } from '@cassiopeia/kv'
 import {
   CassioError,
   type ConsistencyCode,
   ConsistencyLevel,
   checkSizes,
 } from '@cassiopeia/protocol'
-import { TimeSlices } from '../../../base/transport/time-slices'
-import { PAGE_BYTES_MAX } from '../../../replication/replica/page-reader'
-import type { NodeContext } from '../../../services/keys/node-context'
-import { RequestBudget } from '../../../services/keys/request-budget'
 import { type Body, BodyBudget, FREE_BYTES } from './body-budget'
 import type { Exchange } from './exchange'
 import { CallerGone } from './http-session'

@@ -1,4 +1,5 @@
 import { isUtf8 } from 'node:buffer'
+import { type AtomicKeys, type FoundValue, READ_BYTES_MAX, tooManyBytes } from '@cassiopeia/kv'
 import {
   CassioError,
   type ConsistencyCode,
@@ -13,9 +14,6 @@ import {
   readKeyNotation,
   type StoredValue,
 } from '@cassiopeia/protocol'
-import { READ_BYTES_MAX, tooManyBytes } from '../../../replication/transactions/transaction-view'
-import type { FoundValue } from '../../../services/keys/key-operation'
-import type { AtomicKeys } from '../../../services/keys/transaction-keys'
 import { checkNotReadOnlyToken } from '../exchange/access'
 import { BODY_BYTES_MAX } from '../exchange/body-budget'
 import type { Exchange } from '../exchange/exchange'

@@ -1,3 +1,4 @@
+import { PAGE_CELLS_MAX } from '@cassiopeia/kv'
 import { partitionOfKey } from '@cassiopeia/placement'
 import {
   afterPrefix,
@@ -8,7 +9,6 @@ import {
   unpackCells,
   withoutKeyspace,
 } from '@cassiopeia/protocol'
-import { PAGE_CELLS_MAX } from '../../../replication/replica/page-reader'
 import type { Exchange } from '../exchange/exchange'
 import { COLLECTION, jsonForm } from '../exchange/json-forms'
 import type { Parameters, ParameterValues } from '../exchange/parameters'

@@ -1,3 +1,4 @@
+import { usedBlocks } from '@cassiopeia/kv'
 import {
   keyVector,
   nodeVectors,
@@ -16,7 +17,6 @@ import {
   type RepairProgress,
   withSelected,
 } from '@cassiopeia/protocol'
-import { usedBlocks } from '../../../cluster/topology/keyspace-blocks'
 import type { Exchange } from '../exchange/exchange'
 import { parseObject } from '../exchange/json-body'
 import { HttpProblem } from '../exchange/problem'

@@ -9,6 +9,7 @@ import {
   toJson,
   Work,
 } from '@cassiopeia/cql'
+import { PAGE_BYTES_MAX, type WaitQueue } from '@cassiopeia/kv'
 import {
   type ConsistencyLevel,
   consistencyName,
@@ -16,15 +17,21 @@ import {
   type RowChange,
   type WatchConsistency,
 } from '@cassiopeia/protocol'
-import type { WaitQueue } from '../../../replication/coordinator/wait-queue'
-import { PAGE_BYTES_MAX } from '../../../replication/replica/page-reader'
-import { ownErrorOf } from '../../cql/client-errors'
-import { type GivenStatement, runDirect, type ValueForm } from '../../cql/direct-request'
-import { RowWatcher } from '../../cql/row-watcher'
-import type { StatementContext } from '../../cql/statement-context'
+import {
+  type GivenStatement,
+  loadClientErrors,
+  loadDirectRequest,
+  loadRowWatcher,
+  type StatementContext,
+  type ValueForm,
+} from '@cassiopeia/tables'
 import { eventText, HEARTBEAT_MS } from '../exchange/event-stream'
 import type { Exchange } from '../exchange/exchange'
 import type { HttpServices } from '../exchange/services'
+
+const { ownErrorOf } = loadClientErrors()
+const { runDirect } = loadDirectRequest()
+const { RowWatcher } = loadRowWatcher()
 
 const DEFAULT_ROWS = 1_000
 const FIELDS: readonly string[] = ['query', 'values', 'cursor']

@@ -1,18 +1,19 @@
 import { isUtf8 } from 'node:buffer'
 import { encodeText, invalid, isObject, readKeyNotation } from '@cassiopeia/protocol'
 import {
-  ITEM_COMMAND_NAMES,
   type ItemCommand,
-  ItemCommands,
   type ItemReply,
-} from '../../redis/commands/item-commands'
-import type { RespGateway } from '../../redis/resp-gateway'
+  loadItemCommands,
+  type RespGateway,
+} from '@cassiopeia/redis'
 import { BODY_BYTES_MAX } from '../exchange/body-budget'
 import { parseObject } from '../exchange/json-body'
 import { jsonForm } from '../exchange/json-forms'
 import { HttpProblem } from '../exchange/problem'
 import { type Route, route } from '../exchange/route'
 import { type HttpServices, KEYSPACE, keyIn, TIMEOUT } from '../exchange/services'
+
+const { ITEM_COMMAND_NAMES, ItemCommands } = loadItemCommands()
 
 /** Limits on commands per request and words per command. Bulk loads are faster over RESP. */
 const COMMANDS_MAX = 16

@@ -10,13 +10,14 @@ import {
   PAGE_ITEMS_DEFAULT,
   PAGE_ITEMS_MAX,
 } from '@cassiopeia/protocol'
-import { ItemCommands } from '../../redis/commands/item-commands'
-import type { RespGateway } from '../../redis/resp-gateway'
+import { loadItemCommands, type RespGateway } from '@cassiopeia/redis'
 import { COLLECTION, JSON_FORM, type JsonForm, jsonForm } from '../exchange/json-forms'
 import { HttpProblem } from '../exchange/problem'
 import { type Route, route } from '../exchange/route'
 import { type HttpServices, KEYSPACE, keyIn, LEVEL, levelOf, TIMEOUT } from '../exchange/services'
 import { decodedReply } from './item-change-routes'
+
+const { ItemCommands } = loadItemCommands()
 
 const PAGE = Object.freeze({
   type: 'object',
@@ -147,7 +148,7 @@ export function itemRoutes(services: HttpServices, redis: RespGateway): readonly
 
 /** Looks up one item. Returns a list with just that item, or an empty list. */
 async function findItem(
-  commands: ItemCommands,
+  commands: InstanceType<typeof ItemCommands>,
   type: CollectionType,
   item: Buffer,
   level: ConsistencyCode,

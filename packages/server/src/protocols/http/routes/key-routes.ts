@@ -1,3 +1,4 @@
+import type { FoundValue, WriteReceipt } from '@cassiopeia/kv'
 import {
   checkNotOmitted,
   formatStamp,
@@ -5,8 +6,6 @@ import {
   type SerialCondition,
   ValueKind,
 } from '@cassiopeia/protocol'
-import type { FoundValue } from '../../../services/keys/key-operation'
-import type { WriteReceipt } from '../../../services/keys/key-service'
 import { checkIfMatch, conditionOf, etagOf, etagsOf, isNotModified } from '../exchange/conditions'
 import { type Exchange, preconditionFailed } from '../exchange/exchange'
 import { JSON_FORM, type JsonForm, jsonForm } from '../exchange/json-forms'

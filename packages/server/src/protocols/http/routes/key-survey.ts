@@ -1,3 +1,4 @@
+import { sizeOfSmall } from '@cassiopeia/kv'
 import {
   CELL_STAMP_AT,
   type CollectionInfo,
@@ -13,7 +14,6 @@ import {
   ValueKind,
   withoutKeyspace,
 } from '@cassiopeia/protocol'
-import { sizeOfSmall } from '../../../services/keys/items-call'
 
 /** Describes the cells of a scan by type, size and folder, and adds them up. Pure. */
 

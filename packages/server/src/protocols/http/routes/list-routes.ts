@@ -1,3 +1,4 @@
+import { PAGE_CELLS_MAX } from '@cassiopeia/kv'
 import { partitionOfKey } from '@cassiopeia/placement'
 import {
   CELL_STAMP_AT,
@@ -13,7 +14,6 @@ import {
   type ScanParams,
   withoutKeyspace,
 } from '@cassiopeia/protocol'
-import { PAGE_CELLS_MAX } from '../../../replication/replica/page-reader'
 import { COLLECTION, JSON_FORM, type JsonForm, jsonForm, valueField } from '../exchange/json-forms'
 import { type Route, route } from '../exchange/route'
 import { type HttpServices, KEYSPACE, LEVEL, levelOf, TIMEOUT } from '../exchange/services'

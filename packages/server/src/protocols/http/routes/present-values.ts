@@ -1,6 +1,5 @@
+import type { NodeContext, WatchLevel } from '@cassiopeia/kv'
 import { presentStream } from '@cassiopeia/mirror'
-import type { WatchLevel } from '../../../replication/watch/watched-replicas'
-import type { NodeContext } from '../../../services/keys/node-context'
 import { NodeMirrors } from '../../../services/mirrors/node-mirrors'
 import type { PrefixFilter } from '../../../services/mirrors/node-source'
 import type { Exchange } from '../exchange/exchange'

@@ -1,6 +1,5 @@
+import type { ClientKeyspace, Login } from '@cassiopeia/kv'
 import { type AccessAnswer, CassioError, invalid, keyNotation } from '@cassiopeia/protocol'
-import type { Login } from '../../../cluster/access/login'
-import type { ClientKeyspace } from '../../../services/keys/client-keyspace'
 import { credentialsIn, type HttpCredentials } from '../exchange/credentials'
 import type { Exchange } from '../exchange/exchange'
 import { parseObject } from '../exchange/json-body'

@@ -1,3 +1,4 @@
+import type { Login, NodeContext } from '@cassiopeia/kv'
 import {
   FeatureLevel,
   makeBrowserToken,
@@ -9,8 +10,6 @@ import {
   withHttpSession,
   withSession,
 } from '@cassiopeia/protocol'
-import type { Login } from '../../../cluster/access/login'
-import type { NodeContext } from '../../../services/keys/node-context'
 
 /** How long a browser stays logged in. */
 export const LOGIN_MS = 12 * 3_600_000

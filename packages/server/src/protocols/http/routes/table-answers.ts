@@ -15,15 +15,21 @@ import {
   typeText,
   type Value,
 } from '@cassiopeia/cql'
+import { Outcome } from '@cassiopeia/kv'
 import { type ConsistencyLevel, consistencyName, invalid, invariant } from '@cassiopeia/protocol'
-import { Outcome } from '../../../base/telemetry/request-times'
-import type { ReadShare } from '../../../services/tables/rows/read-budget'
-import type { TableService } from '../../../services/tables/table-service'
-import { ownErrorOf } from '../../cql/client-errors'
-import { StatementClock } from '../../cql/statement-clock'
-import { countEnd, countStart, outcomeOfError } from '../../cql/statement-telemetry'
+import {
+  loadClientErrors,
+  loadStatementClock,
+  loadStatementTelemetry,
+  type ReadShare,
+  type TableService,
+} from '@cassiopeia/tables'
 import type { Exchange } from '../exchange/exchange'
 import { type HttpServices, levelOf } from '../exchange/services'
+
+const { ownErrorOf } = loadClientErrors()
+const { StatementClock } = loadStatementClock()
+const { countEnd, countStart, outcomeOfError } = loadStatementTelemetry()
 
 const DEFAULT_ROWS = 50
 /** Values are for people to look at, so their texts are cut after this many characters. */
@@ -39,7 +45,7 @@ export interface PageParameters {
 
 /** Serves the routes of `table-routes.ts`. A page of rows is an ordinary `SELECT *`. */
 export class TableAnswers {
-  private readonly clock: StatementClock
+  private readonly clock: InstanceType<typeof StatementClock>
 
   constructor(
     private readonly services: HttpServices,

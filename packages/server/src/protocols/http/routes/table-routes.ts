@@ -1,5 +1,5 @@
-import { WaitQueue } from '../../../replication/coordinator/wait-queue'
-import type { CqlLoader } from '../../cql/cql-loader'
+import { WaitQueue } from '@cassiopeia/kv'
+import type { CqlLoader } from '@cassiopeia/tables'
 import type { Exchange } from '../exchange/exchange'
 import { decodePercent, INVALID } from '../exchange/parameters'
 import { HttpProblem } from '../exchange/problem'

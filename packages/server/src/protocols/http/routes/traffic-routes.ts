@@ -1,3 +1,4 @@
+import { EXPOSITION_TYPE } from '@cassiopeia/kv'
 import {
   DEFAULT_KEYSPACE,
   type HotKeysReport,
@@ -5,7 +6,6 @@ import {
   keyspaceIdOfKey,
   withoutKeyspace,
 } from '@cassiopeia/protocol'
-import { EXPOSITION_TYPE } from '../../../services/reports/exposition'
 import { type Route, route } from '../exchange/route'
 import { type HttpServices, KEYSPACE } from '../exchange/services'
 

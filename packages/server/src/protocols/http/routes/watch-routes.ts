@@ -1,5 +1,15 @@
 import { Sleeper } from '@cassiopeia/env'
 import {
+  decodeCursor,
+  parseFilter,
+  prefixesOf,
+  readableFilter,
+  type WatchBatch,
+  type WatchEvent,
+  type Watcher,
+  watchLevelFor,
+} from '@cassiopeia/kv'
+import {
   CELL_STAMP_AT,
   ConsistencyLevel,
   cellExpiryMs,
@@ -12,11 +22,7 @@ import {
   WATCH_CONSISTENCIES,
   withoutKeyspace,
 } from '@cassiopeia/protocol'
-import { decodeCursor } from '../../../replication/watch/cursor'
-import { parseFilter, prefixesOf, readableFilter } from '../../../replication/watch/filter'
-import { watchLevelFor } from '../../../replication/watch/watched-replicas'
-import type { WatchBatch, WatchEvent, Watcher } from '../../../replication/watch/watcher'
-import type { CqlLoader } from '../../cql/cql-loader'
+import type { CqlLoader } from '@cassiopeia/tables'
 import { EVENTS, eventText, HEARTBEAT_MS } from '../exchange/event-stream'
 import type { Exchange } from '../exchange/exchange'
 import { CallerGone } from '../exchange/http-session'

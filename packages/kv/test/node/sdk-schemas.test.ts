@@ -1,0 +1,148 @@
+import { CassioClient, type PrefixedClient, type StandardSchema } from '@cassiopeia/client'
+import { sleep } from '@cassiopeia/env'
+import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
+
+let cluster: SimulatedCluster
+let client: CassioClient
+
+beforeAll(async () => {
+  cluster = await startCluster({ simulated: true, nodes: 1, seed: 1 })
+  client = new CassioClient(cluster.contactPoints.join(), { ports: cluster.clientPorts() })
+  await cluster.run(client.connect())
+})
+afterAll(async () => {
+  await cluster.run(client.disconnect())
+  await cluster.close()
+})
+
+type Count = { n: number }
+
+/** A schema of `{ n }`. It is async if `delayMs` returns a number. */
+function schemaOf<Output = Count>(
+  delayMs: (n: number) => number | undefined = () => undefined,
+  output = (n: number) => ({ n }) as Output,
+): StandardSchema<Count, Output> {
+  const validate = (value: unknown) => {
+    const { n } = Object(value)
+    const issues = [{ message: 'expected a number', path: [{ key: 'n' }] }]
+    const verdict = typeof n === 'number' ? { value: output(n) } : { issues }
+    const ms = delayMs(n)
+    return ms === undefined ? verdict : sleep(cluster.clientPorts().timers, ms).then(() => verdict)
+  }
+  return { '~standard': { version: 1, vendor: 'test', validate } }
+}
+
+const WRONG = { n: 'x' } as never
+
+test.each([undefined, 30])('schemas: delay %s: every call checks its values', (ms) =>
+  cluster.run(async () => {
+    const prefix = `a${ms}:`
+    const counts = client.withPrefix(prefix, { schema: schemaOf(() => ms) })
+    const misfit = `of "${prefix}k" does not fit the schema: n: expected a number`
+    const writes = [
+      () => counts.set('k', WRONG),
+      () => counts.setMany(Object.entries({ good: { n: 1 }, k: WRONG })),
+      () => counts.update('k', () => WRONG),
+      () => counts.transaction((t) => t.set('k', WRONG)),
+    ]
+    for (const write of writes) await expect(write()).rejects.toThrow(`the new value ${misfit}`)
+    expect(await counts.getMany(['k', 'good'])).toEqual([undefined, undefined])
+
+    const watch = counts.watch()
+    await watch.started
+    await client.set(`${prefix}k`, WRONG)
+    const reads = [
+      () => counts.get('k'),
+      () => counts.getEntry('k'),
+      () => counts.getMany(['k']),
+      () => counts.update('k', () => ({ n: 1 })),
+      () => counts.transaction((t) => t.get('k')),
+      () => counts.scan().next(),
+      () => watch.next().then(({ value }) => Promise.reject(value?.type === 'set' && value.error)),
+    ]
+    for (const read of reads) await expect(read()).rejects.toThrow(`the stored value ${misfit}`)
+
+    await counts.set('k', { n: 1, extra: true } as Count, { ttlMs: 60_000 })
+    expect(await client.get(`${prefix}k`)).toEqual({ n: 1 })
+    expect((await watch.next()).value).toMatchObject({ key: 'k', value: { n: 1 } })
+    await watch.return()
+    const own = await counts.transaction((t) => {
+      t.set('j', { n: 2 })
+      return t.get('j')
+    })
+    expect(own).toEqual({ n: 2 })
+    expect(await counts.deleteAll()).toEqual({ deleted: 2 })
+    await expect(counts.withPrefix('k').set('', WRONG)).rejects.toThrow(misfit)
+  }),
+)
+
+test('schemas: a transform: reads apply it once', () =>
+  cluster.run(async () => {
+    const schema = schemaOf(undefined, (n) => ({ n: n * 100 }))
+    const cents = client.keyspace('default').withPrefix('b:', { schema })
+    await cents.set('k', { n: 2 })
+    expect(await cents.get('k')).toEqual({ n: 200 })
+    expect(await cents.update('k', () => ({ n: 3 }))).toEqual({ n: 300 })
+  }))
+
+test('schemas: earlier checks take longer: calls keep their order, also through the parent', () =>
+  cluster.run(async () => {
+    const counts = client.withPrefix('c:', {
+      schema: schemaOf((n) => (n < 5 ? 200 - 40 * n : undefined)),
+    })
+    const calls = Promise.all([
+      counts.set('k', { n: 1 }),
+      counts.set('k', WRONG).catch(() => 'refused'),
+      counts.set('k', { n: 2 }, { ifAbsent: true }).then(({ applied }) => applied),
+      counts.update('k', (count) => ({ n: count!.n + 1 })),
+      counts.setMany([
+        ['k', { n: 3 }],
+        ['j', { n: 3 }],
+        ['k', { n: 4 }],
+      ]),
+      client.update<Count>('c:k', (count) => ({ n: count!.n + 10 })),
+      client.get('c:j'),
+    ])
+    expect((await calls).slice(1)).toEqual([
+      'refused',
+      false,
+      { n: 2 },
+      expect.anything(),
+      { n: 14 },
+      { n: 3 },
+    ])
+    await Promise.all([counts.set('k', { n: 1 }), counts.del('k')])
+    expect(await counts.has('k')).toBe(false)
+  }))
+
+test('schemas: a slow check: the timeout and signal free the key, and disconnect waits', () =>
+  cluster.run(async () => {
+    const other = new CassioClient(cluster.contactPoints.join(), { ports: cluster.clientPorts() })
+    await other.connect()
+    const counts = other.withPrefix('d:', { schema: schemaOf(() => 500) })
+    const late = counts.set('k', { n: 1 }, { timeoutMs: 50 })
+    await expect(late).rejects.toMatchObject({ code: 'CASSIO_TIMEOUT', applied: 'none' })
+    const aborter = new AbortController()
+    const aborted = counts.set('k', { n: 2 }, { signal: aborter.signal })
+    aborter.abort()
+    await expect(aborted).rejects.toMatchObject({ code: 'CASSIO_ABORTED' })
+    expect(await other.has('d:k')).toBe(false)
+    await Promise.all([counts.set('k', { n: 3 }), other.disconnect()])
+    expect(await client.get('d:k')).toEqual({ n: 3 })
+  }))
+
+test('schemas: types: a type alone binds the calls, and untyped uses compile as before', () =>
+  cluster.run(async () => {
+    const counts = client.withPrefix<Count>('e:')
+    // @ts-expect-error The value has the wrong type.
+    await counts.set('k', 'text')
+    await counts.set('k', { n: 1 })
+    expect((await counts.get('k'))?.n).toBe(1)
+    for await (const { value } of counts.scan()) expect(value.n).toBe(1)
+    const plain: ReturnType<CassioClient['withPrefix']> = client.withPrefix('e:')
+    const mock: Pick<CassioClient, 'withPrefix'> = { withPrefix: (): PrefixedClient => plain }
+    const mapped: PrefixedClient[] = ['e:'].map(client.withPrefix, client)
+    expect(await mock.withPrefix('').get<Count>('k')).toEqual(await mapped[0]!.get('k'))
+    expect(() => client.withPrefix('e:', schemaOf() as never)).toThrow('{ schema }')
+    expect(() => client.withPrefix('e:', { schema: {} as never })).toThrow('Standard Schema')
+  }))

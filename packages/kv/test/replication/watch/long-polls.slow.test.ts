@@ -1,0 +1,94 @@
+import type { CassioClient } from '@cassiopeia/client'
+import type { SimulatedCluster } from '@cassiopeia/server'
+import { connectClient, withCluster } from '../../node/support'
+
+function withClient(
+  nodes: number,
+  body: (client: CassioClient, cluster: SimulatedCluster) => Promise<void>,
+) {
+  return withCluster({ nodes, node: { partitionBits: 10 } }, async (cluster) => {
+    const client = await connectClient(cluster, { inFlightMax: 200 })
+    await cluster.run(() => body(client, cluster))
+  })
+}
+
+test('long polls: 4,096 watches: calls, locks and leases work, and the ends free them', () =>
+  withClient(1, async (client, cluster) => {
+    const lock = await client.coordination.lock('job', { ttlMs: 3_000 })
+    const lease = await client.lease('presence', { ttlMs: 3_000 })
+    const watches = Array.from({ length: 4_096 }, (_, i) => client.watch({ key: `user/${i}` }))
+    const events = watches.map((watch) => watch.next())
+    await Promise.all(watches.map(({ started }) => started))
+    await cluster.simulation.sleep(6_000)
+    expect([lock.signal.aborted, lease.signal.aborted]).toEqual([false, false])
+    await client.increment('user/7')
+    expect((await events[7]!).value).toMatchObject({ key: 'user/7', value: 1 })
+    for (const watch of watches) void watch.return()
+    await client.increment('visits')
+    expect(cluster.node(0).watches.size).toBe(0)
+  }))
+
+test('long polls: a table watch or mirror ends, or a client leaves: the node frees the watch', () =>
+  withClient(1, async (client, cluster) => {
+    await client.cql.execute('CREATE TABLE pets (id int PRIMARY KEY)')
+    const [table, mirror] = [client.cql.watch('pets'), client.mirror('a')]
+    await Promise.all([table.started, mirror.ready, client.watch({ key: 'b' }).started])
+    const sizes = [cluster.node(0).watches.size]
+    for (const end of [() => table.return(), () => mirror.close(), () => client.disconnect()]) {
+      await end()
+      await cluster.simulation.sleep(200)
+      sizes.push(cluster.node(0).watches.size)
+    }
+    expect(sizes).toEqual([3, 2, 1, 0])
+  }))
+
+test('watch: two pending calls of next: they share one poll', () =>
+  withClient(1, async (client, cluster) => {
+    const polls = jest.spyOn(cluster.node(0).watches, 'answer')
+    const watch = client.watch({ prefix: 'a' })
+    const events = Promise.all([watch.next(), watch.next()])
+    await cluster.simulation.sleep(2_000)
+    expect(polls.mock.calls.length).toBeLessThan(5)
+    await client.setMany(Object.entries({ a1: 1, a2: 2 }))
+    expect((await events).map(({ value }) => value?.type)).toEqual(['set', 'set'])
+  }))
+
+describe('watch: a new watch from the cursor of each event', () => {
+  test.each([1, 30])('30 changes of %d keys wait: each comes once', (keys) =>
+    withClient(3, async (client, cluster) => {
+      let watch = client.watch({ prefix: 'jobs/' })
+      await watch.started
+      const values = Array.from({ length: 30 }, (_, i) => i)
+      for (const i of values) await client.set(`jobs/${i % keys}`, i)
+      await cluster.simulation.sleep(500)
+      const handled: unknown[] = []
+      while (handled.length < values.length) {
+        const event = (await watch.next()).value!
+        await watch.return()
+        handled.push(event.type === 'set' ? event.value : event.type)
+        watch = client.watch({ prefix: 'jobs/', from: event.cursor })
+      }
+      expect(handled).toEqual(values)
+    }),
+  )
+
+  test("changes come one by one: none repeats, and a node's own cursor works too", () =>
+    withClient(3, async (client) => {
+      let watch = client.watch({ prefix: 'jobs/' })
+      await watch.started
+      let cursor = ''
+      for (let i = 0; i < 20; i += 1) {
+        await client.set(`jobs/${i}`, i)
+        const event = (await watch.next()).value!
+        expect(event).toMatchObject({ value: i })
+        await watch.return()
+        cursor = event.cursor
+        watch = client.watch({ prefix: 'jobs/', from: cursor })
+      }
+      await client.set('jobs/last', 'last')
+      for await (const event of client.watch({ prefix: 'jobs/', from: cursor.split('=')[0] })) {
+        expect(event.type).toBe('set')
+        if (event.type === 'set' && event.value === 'last') break
+      }
+    }))
+})

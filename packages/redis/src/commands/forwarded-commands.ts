@@ -1,0 +1,188 @@
+import { epochIn, type TransactionKeys } from '@cassiopeia/kv'
+import { CassioError, ConsistencyLevel, invariant, VALUE_BYTES_MAX } from '@cassiopeia/protocol'
+import type { Caller, MultiKeyOperation } from '../command'
+import {
+  type ForwardedAnswer,
+  type ForwardedCommands,
+  forwardedBytes,
+  type Origin,
+  PART_BYTES,
+} from '../forwarding'
+import { CommandRunner, keysOf, operationOf } from '../multi-key-command'
+import { encodeReply, ReplyError, type RespVersion } from '../protocol/reply'
+import type { RespGateway } from '../resp-gateway'
+import { TurnLimit } from '../turn-limit'
+import { COMMANDS } from './.'
+import { PUT_BACK, puttingBack } from './blocking/put-back-command'
+
+/**
+ * Limits the total size of the answers whose transactions have not committed yet. They must all fit
+ * into the connection to the node that forwarded the commands (the sender). If an answer were
+ * dropped after its commit, the sender would not know the outcome.
+ */
+const WAITING_BYTES_MAX = 8 * 1024 * 1024
+/** An answer up to this size is exempt from `WAITING_BYTES_MAX`. */
+const SMALL_BYTES = 1024
+const TOO_LARGE = 'the answer is too large to be passed back'
+const WATCHED_KEY_CHANGED: ForwardedAnswer = Object.freeze({
+  replies: null,
+  messages: [],
+  changed: [],
+})
+
+/**
+ * Executes commands that another node has forwarded: see `forwarding.ts`.
+ * @throws CassioError. If it has `applied: 'none'`, the sender executes the commands itself.
+ */
+export async function runForwarded(
+  gateway: RespGateway,
+  params: unknown,
+  deadlineMs: number,
+): Promise<ForwardedAnswer | readonly Buffer[] | null> {
+  const passed = parseParams(params)
+  const { origin, version } = passed
+  if (origin === undefined) {
+    const { replies, messages } = await execute(gateway, passed, deadlineMs)
+    for (const [channel, message] of messages) void gateway.publish(channel, message)
+    const encode = (reply: NonNullable<ForwardedAnswer['replies']>[number]) =>
+      Buffer.isBuffer(reply) ? reply : encodeReply(new ReplyError(...reply), version)
+    return replies?.map(encode) ?? null
+  }
+  if (origin.maxValueBytes === gateway.node.settings.valueBytesMax) {
+    return execute(gateway, passed, deadlineMs)
+  }
+  throw declined('the nodes have different limits for values')
+}
+
+async function execute(
+  gateway: RespGateway,
+  passed: ForwardedCommands,
+  deadlineMs: number,
+): Promise<ForwardedAnswer> {
+  const { commands, watched, isTransaction, version, login: given, origin } = passed
+  const login = gateway.node.access.forwardedLogin(given)
+  let lacksChannels = false
+  const subscribersOf = (channel: Buffer): number => {
+    lacksChannels ||= origin!.channels === undefined
+    return origin!.channels?.find(([name]) => name.equals(channel))?.[1] ?? 0
+  }
+  const here: Caller = { gateway, version, isForwarded: true, login }
+  const caller = origin === undefined ? here : { ...here, subscribersOf }
+  const parts = commands.map((words) => parseCommand(caller, words))
+  const known = [...watched.map(([key]) => key), ...parts.flatMap(({ keys }) => keys)]
+  // A node of an earlier release does not say whether its commands came from MULTI.
+  const isAllOrNothing = isTransaction ?? commands.length > 1
+  let reservedBytes = 0
+  let hasEnded = false
+  const reserve = (bytes: number): void => {
+    // Ignore late calls: a batch of transactions may still run `program` after the timeout.
+    if (hasEnded) return
+    gateway.forwardedAnswerBytes += bytes - reservedBytes
+    reservedBytes = bytes
+    invariant(gateway.forwardedAnswerBytes >= 0, 'the size of waiting answers is not negative')
+  }
+  const program = (keys: TransactionKeys): ForwardedAnswer => {
+    reserve(0)
+    if (watched.some(([key, before]) => !keys.hasVersion(key, before))) return WATCHED_KEY_CHANGED
+    const turn = new TurnLimit(gateway.node.transport)
+    const runner = new CommandRunner(keys)
+    let replyBytes = 0
+    const replies = parts.map(({ operation }) => {
+      turn.check()
+      const reply = replyOf(operation, runner, version)
+      replyBytes += reply.length
+      if (replyBytes > VALUE_BYTES_MAX) throw declined(TOO_LARGE)
+      return reply
+    })
+    if (isAllOrNothing && runner.refusal !== undefined) throw declined(runner.refusal.message)
+    const answer = { replies, messages: keys.messages.splice(0), changed: [...keys.changedKeys] }
+    const confirmation = gateway.node.ttlConfirmation.waitForKeys(answer.changed, deadlineMs)
+    confirmation?.catch(() => {})
+    if (confirmation !== undefined) throw declined('its default times to live may be out of date')
+    if (lacksChannels) throw declined("a script publishes, and the node's channels are unknown")
+    const bytes = sizeOf(answer)
+    if (!fits(gateway, bytes, origin)) throw declined(TOO_LARGE)
+    reserve(bytes)
+    return answer
+  }
+  try {
+    // The client's node has already applied the rules of the client's consistency level to the keys
+    // that it knows.
+    const level = ConsistencyLevel.QUORUM
+    const options = { deadlineMs, level, epoch: epochIn(passed), datacenter: origin?.datacenter }
+    return await gateway.keyService.transact(program, known, options)
+  } finally {
+    reserve(0)
+    hasEnded = true
+  }
+}
+
+/** Whether an answer may be sent. Older senders (no `origin`) have no fallback if declined. */
+function fits(gateway: RespGateway, bytes: number, origin: Origin | undefined): boolean {
+  if (origin === undefined) return bytes <= VALUE_BYTES_MAX
+  if (bytes > gateway.forwardedAnswerBytesMax) return false
+  return bytes <= SMALL_BYTES || gateway.forwardedAnswerBytes + bytes <= WAITING_BYTES_MAX
+}
+
+/** Runs a command and encodes its reply. If the reply is too large, the command is undone. */
+function replyOf(operation: MultiKeyOperation, runner: CommandRunner, version: RespVersion) {
+  const encoded = runner.run((keys) => {
+    const reply = operation(keys)
+    return reply instanceof ReplyError ? reply : encodeReply(reply, version)
+  })
+  return encoded instanceof ReplyError ? ([encoded.message, encoded.code] as const) : encoded
+}
+
+function sizeOf({ replies, messages, changed }: ForwardedAnswer): number {
+  let bytes = forwardedBytes(messages.flat()) + forwardedBytes(changed)
+  for (const reply of replies ?? []) {
+    bytes += PART_BYTES + (Buffer.isBuffer(reply) ? reply.length : Buffer.byteLength(reply[0]))
+  }
+  return bytes
+}
+
+/** @throws CassioError if this node would refuse a command that the sender has accepted. */
+function parseCommand(caller: Caller, [name, ...args]: readonly Buffer[]) {
+  const text = name!.toString('latin1')
+  try {
+    if (text === PUT_BACK) {
+      const [key, change] = [args[0]!, puttingBack(args)]
+      const operation: MultiKeyOperation = (at) => at.update(key, change)
+      return { operation, keys: [key] }
+    }
+    const { spec } = COMMANDS.get(text)!
+    return { operation: operationOf({ spec }, caller, args)!, keys: keysOf(spec, args) }
+  } catch (error) {
+    throw declined((error as Error).message)
+  }
+}
+
+function declined(why: string): CassioError {
+  return new CassioError('CASSIO_INVALID', `another node has declined the command: ${why}`)
+}
+
+function parseParams(params: unknown): ForwardedCommands {
+  const { commands, watched, version, origin } = (params ?? {}) as Partial<ForwardedCommands>
+  const channels = origin?.channels ?? []
+  const isValid =
+    Array.isArray(commands) &&
+    commands.every(
+      (words) => Array.isArray(words) && words.length > 1 && words.every(Buffer.isBuffer),
+    ) &&
+    commands.every(([name]) => isKnown(name)) &&
+    Array.isArray(watched) &&
+    watched.every((each) => Buffer.isBuffer(each?.[0]) && typeof each[1] === 'string') &&
+    (version === 2 || version === 3) &&
+    origin !== null &&
+    ['undefined', 'string'].includes(typeof origin?.datacenter) &&
+    Array.isArray(channels) &&
+    channels.every((each) => Buffer.isBuffer(each?.[0]) && Number.isSafeInteger(each[1]))
+  if (isValid) return params as ForwardedCommands
+  throw new CassioError('CASSIO_INVALID', 'another node has sent malformed commands')
+}
+
+function isKnown(name: Buffer): boolean {
+  const text = name.toString('latin1')
+  const spec = COMMANDS.get(text)?.spec
+  return text === PUT_BACK || spec?.plan !== undefined || spec?.multiKey !== undefined
+}

@@ -1,0 +1,193 @@
+import { checkWritable } from '@cassiopeia/kv'
+import { readShebang, type Script } from '@cassiopeia/lua'
+import { refusal, withoutKeyspace } from '@cassiopeia/protocol'
+import { argument, KEY, many, optional } from '../../arguments/command-arguments'
+import { parseIndex } from '../../arguments/data-arguments'
+import type { Caller, CommandSpec, MultiKeyOperation } from '../../command'
+import { forwarderFor } from '../../forwarding'
+import { OK, ReplyError } from '../../protocol/reply'
+import { runSubcommand, type Subcommands } from '../../subcommands'
+import { checkAnswered, supplyScan, TransactionScans } from '../../transaction-scans'
+import { prefixOf } from '../../whole-keys'
+import { callsOn, type ScriptOptions } from './script-calls'
+
+type Find = (name: string) => CommandSpec | undefined
+
+const FLAGS = ['noscript', 'stale', 'skip_monitor', 'no_mandatory_keys', 'movablekeys'] as const
+const SCRIPT = argument('script')
+const SHA1 = argument('sha1')
+const REST = [argument('numkeys', 'integer'), optional(many(KEY)), optional(many(argument('arg')))]
+
+const SUBCOMMANDS: Subcommands = {
+  load: {
+    arity: 3,
+    arguments: [SCRIPT],
+    summary: 'Stores a script on this node. Returns the SHA-1 with which EVALSHA runs it.',
+    run: ({ gateway }, [source]) => {
+      const wrong = gateway.scriptRunner.check(source!)
+      if (wrong !== undefined) throw wrong
+      return gateway.scripts.add(source!)
+    },
+  },
+  exists: {
+    arity: -3,
+    arguments: [many(SHA1)],
+    summary: 'Returns which scripts this node has.',
+    run: ({ gateway }, names) =>
+      names.map((name) => Number(gateway.scripts.get(nameOf(name)) !== undefined)),
+  },
+  flush: {
+    arity: -2,
+    arguments: [optional(argument('mode'))],
+    summary: 'Deletes all scripts of this node.',
+    run: ({ gateway }, modes) => {
+      if (modes.length > 1 || !/^(?:a?sync)?$/i.test(modes.join(''))) {
+        throw refusal('SCRIPT FLUSH only support SYNC|ASYNC option')
+      }
+      gateway.scripts.clear()
+      return OK
+    },
+  },
+  kill: {
+    arity: 2,
+    summary:
+      'Always fails: a node serves no requests while a script runs, so there is none to stop.',
+    run: () => {
+      throw new ReplyError('NOTBUSY No scripts in execution right now.')
+    },
+  },
+}
+
+/** @param find Finds the commands that scripts call. */
+export function scriptCommands(find: Find): readonly CommandSpec[] {
+  return [
+    evaluating('eval', '2.6.0', find, fromSource),
+    evaluating('eval_ro', '7.0.0', find, fromSource),
+    evaluating('evalsha', '2.6.0', find, fromCache),
+    evaluating('evalsha_ro', '7.0.0', find, fromCache),
+    {
+      name: 'script',
+      arity: -2,
+      flags: [],
+      group: 'scripting',
+      since: '2.6.0',
+      subcommands: SUBCOMMANDS,
+      summary: 'Manages the scripts that EVALSHA runs.',
+      run: runSubcommand('script', SUBCOMMANDS),
+      // In MULTI, load the script now: SCRIPT LOAD runs after the commit, too late for EVALSHA.
+      whenQueued: ({ gateway }, [name, source, ...more]) => {
+        const isLoad = nameOf(name!) === 'load' && source !== undefined && more.length === 0
+        if (isLoad && gateway.scriptRunner.check(source) === undefined) gateway.scripts.add(source)
+        return undefined
+      },
+    },
+  ]
+}
+
+/** Finds a script by the first argument, which is its source or its SHA-1. */
+type FindSource = (caller: Caller, given: Buffer) => Pick<Script, 'source' | 'sha1'>
+
+const fromSource: FindSource = ({ gateway }, source) => ({
+  source,
+  sha1: gateway.scripts.add(source),
+})
+
+const fromCache: FindSource = ({ gateway }, name) => {
+  const sha1 = nameOf(name)
+  const source = gateway.scripts.get(sha1)
+  if (source !== undefined) return { source, sha1 }
+  throw new ReplyError('NOSCRIPT No matching script. Please use EVAL.')
+}
+
+function evaluating(name: string, since: string, find: Find, findSource: FindSource): CommandSpec {
+  const isReadOnly = name.endsWith('_ro')
+  const start = (session: Caller, words: readonly Buffer[]): MultiKeyOperation => {
+    const given = words[0]!
+    const seed = session.gateway.random.u32()
+    const keyspace = session.gateway.node.keyspace.of(given)
+    const { source, sha1 } = findSource(session, withoutKeyspace(given))
+    const { keys, args } = parseWords(words)
+    const script: Script = {
+      source,
+      sha1,
+      keys: keys.map((key) => withoutKeyspace(key)),
+      args,
+      seed,
+    }
+    const isHarmless = isReadOnly || readShebang(script.source).isReadOnly
+    if (!isHarmless && session.isForwarded !== true) checkWritable(session.gateway.node)
+    const scans = new TransactionScans()
+    return runIn(session, script, find, { isReadOnly: isHarmless, scans, seed, keyspace })
+  }
+  const command: CommandSpec = {
+    name,
+    arity: -3,
+    flags: [...(isReadOnly ? ['readonly'] : []), ...FLAGS],
+    isTransaction: true,
+    group: 'scripting',
+    since,
+    arguments: [findSource === fromSource ? SCRIPT : SHA1, ...REST],
+    summary:
+      findSource === fromSource
+        ? 'Runs a Lua script.'
+        : 'Runs a Lua script that was sent to this node before, with EVAL or SCRIPT LOAD.',
+    keysIn: (args) => parseWords(args).keys,
+    // A script can name more keys as it runs, so it must know its keyspace. The keyspace's prefix
+    // is put before the first argument (the script or its SHA-1), where `start` finds it.
+    withKeyspace: (keyspace, args) => {
+      args[0] = keyspace.wholePrefix(args[0]!)
+      return args
+    },
+    forwardedAs: (caller, [given, ...rest]) => {
+      const plain = isReadOnly ? 'eval_ro' : 'eval'
+      if (findSource === fromSource) return [Buffer.from(plain), given!, ...rest]
+      // SCRIPT FLUSH may have removed the script since the command began.
+      const source = caller.gateway.scripts.get(nameOf(withoutKeyspace(given!)))
+      return source && [Buffer.from(plain), Buffer.concat([prefixOf(given!), source]), ...rest]
+    },
+    multiKey: start,
+    run: (session, args) => {
+      const operation = start(session, args)
+      const pass = forwarderFor(session, command, args)
+      return session.gateway.keyService.transact(operation, parseWords(args).keys, {
+        line: session,
+        client: session,
+        level: session.level,
+        keyspaceId: session.keyspace.id,
+        elsewhere: (deadlineMs, keys) => pass(deadlineMs, keys)?.catch(checkAnswered),
+        supplyFor: (error) => supplyScan(session, error),
+      })
+    },
+  }
+  return command
+}
+
+function nameOf(sha1: Buffer): string {
+  return sha1.toString('latin1').toLowerCase()
+}
+
+/**
+ * Splits the arguments of EVAL, which begin with the script or its SHA-1, into KEYS and ARGV.
+ * @throws ReplyError if the number of keys is wrong.
+ */
+function parseWords(words: readonly Buffer[]): Pick<Script, 'keys' | 'args'> {
+  const count = parseIndex(words[1]!)
+  if (count > words.length - 2) throw refusal("Number of keys can't be greater than number of args")
+  if (count < 0) throw refusal("Number of keys can't be negative")
+  return { keys: words.slice(2, 2 + count), args: words.slice(2 + count) }
+}
+
+/** Returns a script as an operation. If the script fails, it throws and changes nothing. */
+function runIn(
+  session: Caller,
+  script: Script,
+  find: Find,
+  options: ScriptOptions,
+): MultiKeyOperation {
+  return (keys) => {
+    const call = callsOn(keys, session, find, options)
+    const reply = session.gateway.scriptRunner.run(script, call)
+    if (reply instanceof ReplyError) throw reply
+    return reply
+  }
+}

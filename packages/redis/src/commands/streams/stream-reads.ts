@@ -1,0 +1,437 @@
+import type { Change } from '@cassiopeia/collections'
+import {
+  after,
+  compareIds,
+  type DeliveredEntry,
+  findGroup,
+  formatId,
+  ID_MAX,
+  type StreamId,
+  type StreamValue,
+  smallStream as stream,
+  streamIn,
+} from '@cassiopeia/collections'
+import { despiteQuota, type FoundValue, type KeyOperation, NotForwarded } from '@cassiopeia/kv'
+import {
+  type ConsistencyCode,
+  HEADER_KIND,
+  refusal,
+  syntaxError,
+  withoutKeyspace,
+} from '@cassiopeia/protocol'
+import { argument, block, KEY, many, optional, word } from '../../arguments/command-arguments'
+import { parseIndex } from '../../arguments/data-arguments'
+import {
+  COUNT,
+  entryReply,
+  ID,
+  noGroup,
+  parseIdArgument,
+  wordOf,
+} from '../../arguments/stream-arguments'
+import type { CommandSpec, MultiKeyOperation } from '../../command'
+import { changeKey, type Forwarder, forwarderFor } from '../../forwarding'
+import { forEach, ReplySizeLimit } from '../../key-batch'
+import { typeOf } from '../../key-command'
+import { isLong } from '../../protocol/long-reply'
+import {
+  Encoded,
+  isNoArray,
+  NO_ARRAY,
+  type Reply,
+  ReplyError,
+  type RespVersion,
+} from '../../protocol/reply'
+import type { RespSession } from '../../resp-session'
+import type { Demand, KeyWaiter } from '../../watching/key-waiters'
+import { seemsToHold, waitUntil } from '../blocking/wait-until'
+import { changingStream, streamOf } from './stream-operations'
+
+const BLOCK = optional(argument('milliseconds', 'integer', 'BLOCK'))
+const STREAMS = { ...block('streams', many(KEY), many(ID)), token: 'STREAMS' }
+/** The default COUNT after a wait, as in Redis, so that a wrong id cannot return everything. */
+const COUNT_AFTER_WAITING = 1000
+
+const NO_DOLLAR =
+  'The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a ' +
+  'proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.'
+const IN_XREADGROUP = ' in XREADGROUP with GROUP option'
+const NOTHING_NEW: Change<readonly DeliveredEntry[]> = { next: undefined, reply: [] }
+
+interface ReadRequest {
+  readonly count: number | undefined
+  /** Undefined means that the client does not wait. */
+  readonly blockMs: number | undefined
+  readonly keys: readonly Buffer[]
+  readonly ids: readonly Buffer[]
+}
+
+interface GroupRequest extends ReadRequest {
+  readonly group: Buffer
+  readonly consumer: Buffer
+  /** Whether NOACK was given: entries then count as acknowledged when they are delivered. */
+  readonly noAck: boolean
+}
+
+const XREAD: CommandSpec = {
+  name: 'xread',
+  arity: -4,
+  flags: ['readonly', 'blocking', 'movablekeys'],
+  keysIn: keysAmong,
+  alone: true,
+  group: 'stream',
+  since: '5.0.0',
+  arguments: [COUNT, BLOCK, STREAMS],
+  summary:
+    'Returns the entries after the given ids, from several streams. With BLOCK it waits for new ones.',
+  multiKey: ({ version }, args) => {
+    const { count, keys, ids } = parseRequest(args, false)
+    return (at) => {
+      const found = keys.flatMap((key, i) => {
+        const value = streamOf(at.find(key))
+        return entriesAfter(key, value, idOf(ids[i]!, value), count)
+      })
+      return answer(found, version) ?? NO_ARRAY
+    }
+  },
+  run: async (session, args) => {
+    const { count, blockMs, keys, ids } = parseRequest(args, false)
+    const { keyService } = session.gateway
+    const from = await forEach(session, [...ids.entries()], async ([i, text]) => {
+      if (!is(text, '$')) return idOf(text, undefined)
+      return keyService.readInPlace(keys[i]!, session.level, (borrowed) =>
+        idOf(text, streamOf(borrowed)),
+      )
+    })
+    const firstOrder = orderOfFirstReads(ids)
+    const find = async (attempt: number, level: ConsistencyCode): Promise<Reply> => {
+      const countMax = attempt === 0 ? count : (count ?? COUNT_AFTER_WAITING)
+      const found: Found[] = []
+      const size = keys.length > 1 ? new ReplySizeLimit(session) : undefined
+      for (const i of attempt === 0 ? firstOrder : keys.keys()) {
+        if (attempt === 0 && found.length > 0 && is(ids[i]!, '$')) break
+        const key = keys[i]!
+        const has = (borrowed: FoundValue | undefined) =>
+          isStream(borrowed) && hasAfter(streamOf(borrowed), from[i]!)
+        if (attempt > 0 && !(await seemsToHold(session, key, level, has))) continue
+        const read = (borrowed: FoundValue | undefined) => {
+          const [, entries] = entriesAfter(key, streamOf(borrowed), from[i]!, countMax)[0] ?? []
+          // A large stream's elements outlive this call, so a long reply can be encoded later.
+          const isLater = size === undefined && borrowed?.kind === HEADER_KIND && isLong(entries)
+          return entries === undefined || isLater
+            ? entries
+            : new Encoded(session.writer.encode(entries))
+        }
+        const entries = await keyService.readInPlace(key, session.level, read)
+        if (entries instanceof Encoded) size?.take(entries.bytes.length)
+        if (entries !== undefined) found.push([key, entries])
+      }
+      return answer(found, session.version)
+    }
+    return findOrBlock(session, keys, blockMs, find)
+  },
+}
+
+const XREADGROUP: CommandSpec = {
+  name: 'xreadgroup',
+  arity: -7,
+  flags: ['write', 'blocking', 'movablekeys'],
+  keysIn: keysAmong,
+  alone: true,
+  group: 'stream',
+  since: '5.0.0',
+  arguments: [
+    { ...block('group-block', argument('group'), argument('consumer')), token: 'GROUP' },
+    COUNT,
+    BLOCK,
+    optional(word('NOACK')),
+    STREAMS,
+  ],
+  summary: 'Delivers entries to a consumer of a group. With BLOCK it waits for new ones.',
+  multiKey: (session, args) => deliverOperation(session, parseRequest(args, true), 0),
+  run: (session, args) => {
+    const request = parseRequest(args, true)
+    const { waiters } = session.gateway
+    const demand = session.executing ? undefined : demandOf(request)
+    const find: Find = async (attempt, level, waiter) => {
+      const isBehind = () => waiter?.demand !== undefined && waiters.hasOlder(waiter)
+      if (attempt > 0 || isBehind()) {
+        const hasMore = await mayHaveMore(session, request, level)
+        // The number of new entries is unknown, so consumers only begin their reads in order.
+        if (hasMore && isBehind() && !waiters.mayTake(waiter!, request.keys[0]!, 1))
+          return undefined
+        if (!hasMore && attempt > 0) return undefined
+      }
+      if (waiter !== undefined) {
+        waiter.isServed = true
+        waiters.passTurn(waiter)
+      }
+      const reply = await deliver(session, request, attempt, args)
+      return isNoArray(reply) ? undefined : reply
+    }
+    return findOrBlock(session, request.keys, request.blockMs, find, demand)
+  },
+}
+
+/** Commands that read several streams, and can wait for entries. */
+export const STREAM_READ_COMMANDS: readonly CommandSpec[] = [XREAD, XREADGROUP]
+
+/** The entries that were found in one stream. */
+type Found = readonly [Buffer, Reply]
+
+/**
+ * Returns the order in which XREAD first reads its streams: those with the id `$` come last.
+ *
+ * `$` stands for a stream's last id. All `$` must refer to one moment, but XREAD looks up each last
+ * id separately. So after the lookups, the first attempt to find entries reads the `$` streams
+ * again:
+ * - If it finds nothing new, all the ids were current at a moment between the two reads.
+ * - If it finds a new entry, XREAD counts as begun just before that entry was added, and returns
+ *   the entry. XREAD must then skip the remaining `$` streams: the lookup of their last ids may
+ *   have counted a later entry as old.
+ */
+function orderOfFirstReads(ids: readonly Buffer[]): readonly number[] {
+  const all = [...ids.keys()]
+  return [...all.filter((i) => !is(ids[i]!, '$')), ...all.filter((i) => is(ids[i]!, '$'))]
+}
+
+/** Consumers of one group compete if they wait for new entries of the same streams. */
+function demandOf({ group, keys, ids, blockMs }: GroupRequest): Demand | undefined {
+  if (blockMs === undefined || !ids.every((id) => is(id, '>'))) return undefined
+  return { line: JSON.stringify([group, ...keys].map((name) => name.toString('latin1'))), count: 1 }
+}
+
+type Find = (attempt: number, level: ConsistencyCode, waiter?: KeyWaiter) => Promise<Reply>
+
+function findOrBlock(
+  session: RespSession,
+  keys: readonly Buffer[],
+  blockMs: number | undefined,
+  find: Find,
+  demand?: Demand,
+): Promise<Reply> {
+  if (blockMs === undefined) return find(0, session.level).then((reply) => reply ?? NO_ARRAY)
+  return waitUntil(session, keys, blockMs === 0 ? Number.POSITIVE_INFINITY : blockMs, find, demand)
+}
+
+function answer(found: readonly Found[], version: RespVersion): Reply {
+  if (found.length === 0) return undefined
+  const named = found.map(([key, entries]): Found => [withoutKeyspace(key), entries])
+  return version === 3 ? new Map(named) : named
+}
+
+function entriesAfter(
+  key: Buffer,
+  value: StreamValue,
+  id: StreamId,
+  count: number | undefined,
+): Found[] {
+  if (!hasAfter(value, id)) return []
+  const range = { from: after(id), to: ID_MAX, count: count ?? Number.POSITIVE_INFINITY }
+  return [[key, streamIn(value).range(range, entryReply)]]
+}
+
+function hasAfter(value: StreamValue, id: StreamId): boolean {
+  return compareIds(streamIn(value).topId, id) > 0
+}
+
+/** Parses an id for XREAD. */
+function idOf(text: Buffer, value: StreamValue): StreamId {
+  if (is(text, '$')) return stream.lastId(value)
+  if (!is(text, '>')) return parseIdArgument(text)
+  throw refusal(
+    'The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.',
+  )
+}
+
+/** Delivers entries to a consumer, from all streams atomically. */
+function deliver(
+  session: RespSession,
+  request: GroupRequest,
+  attempt: number,
+  args: readonly Buffer[],
+): Promise<Reply> {
+  const { keyService, planContext } = session.gateway
+  const isGone = () => session.closed || (attempt > 0 && session.isInputEnded)
+  const forwarder =
+    attempt === 0
+      ? forwarderFor(session, XREADGROUP, args)
+      : forwarderAfterWait(session, request, args)
+  const { keys, ids } = request
+  if (keys.length > 1) {
+    const operation = deliverOperation(session, request, attempt)
+    return keyService.transact((at) => (isGone() ? NO_ARRAY : operation(at)), keys, {
+      elsewhere: forwarder,
+      level: session.level,
+    })
+  }
+  const key = keys[0]!
+  const operation = readGroupOperation(request, key, ids[0]!, attempt, planContext.wallMs)
+  const runUnlessGone: KeyOperation<Reply> = (found) => {
+    if (isGone()) return { reply: NO_ARRAY }
+    const { reply, ...effect } = operation(found)
+    return { ...effect, reply: reply ? answer([[key, reply]], session.version) : NO_ARRAY }
+  }
+  const here = () =>
+    keyService.update(key, runUnlessGone, { mayBeIdle: true, level: session.level })
+  return changeKey(session, key, forwarder, here)
+}
+
+/** Forwards an XREADGROUP that has waited, adding the COUNT that is the default after a wait. */
+function forwarderAfterWait(
+  session: RespSession,
+  { count, keys }: GroupRequest,
+  args: readonly Buffer[],
+): Forwarder {
+  const limit = ['COUNT', String(count ?? COUNT_AFTER_WAITING)].map((word) => Buffer.from(word))
+  const words = args.toSpliced(-2 * keys.length - 1, 0, ...limit)
+  const pass = forwarderFor(session, XREADGROUP, words)
+  return (deadlineMs, known) => {
+    if (session.isInputEnded) return undefined
+    // If the stream or group vanished during the wait, run locally to give UNBLOCKED or NOGROUP.
+    return pass(deadlineMs, known)?.catch((error) => {
+      throw error instanceof ReplyError ? new NotForwarded() : error
+    })
+  }
+}
+
+function deliverOperation(
+  { gateway, version }: Pick<RespSession, 'gateway' | 'version'>,
+  request: GroupRequest,
+  attempt: number,
+): MultiKeyOperation {
+  const { wallMs } = gateway.planContext
+  const operations = request.keys.map((key, i) =>
+    readGroupOperation(request, key, request.ids[i]!, attempt, wallMs),
+  )
+  return (at) => {
+    const found = operations.flatMap((operation, i): Found[] => {
+      const key = request.keys[i]!
+      const entries = at.update(key, operation)
+      return entries === undefined ? [] : [[key, entries]]
+    })
+    return answer(found, version) ?? NO_ARRAY
+  }
+}
+
+/** Returns the operation that delivers entries. Its reply is undefined if no entry is new. */
+function readGroupOperation(
+  { group, consumer, count, noAck }: GroupRequest,
+  key: Buffer,
+  idText: Buffer,
+  attempt: number,
+  wallMs: number,
+): KeyOperation<Reply> {
+  const countMax = attempt === 0 ? count : (count ?? COUNT_AFTER_WAITING)
+  const operation = changingStream(
+    (present) => {
+      if (is(idText, '>') && streamIn(present).isKnownIdle(group)) return NOTHING_NEW
+      const found = findGroup(present, group)
+      if (found === undefined)
+        throw attempt === 0 ? noGroup(key, group, IN_XREADGROUP) : lostGroup()
+      if (is(idText, '$')) throw refusal(NO_DOLLAR)
+      if (is(idText, '>')) return found.readNew(consumer, countMax, !noAck, wallMs)
+      return found.readAgain(consumer, parseIdArgument(idText), countMax, wallMs)
+    },
+    (entries: readonly DeliveredEntry[]) => {
+      if (entries.length === 0 && is(idText, '>')) return undefined
+      return entries.map(({ id, fields }) => [formatId(id), fields ?? NO_ARRAY])
+    },
+  )
+  return despiteQuota((found) => {
+    // While the client was waiting, the stream may have been replaced by another value.
+    if (attempt > 0 && !isStream(found)) {
+      throw new ReplyError('UNBLOCKED the stream key no longer exists')
+    }
+    return operation(found)
+  })
+}
+
+/**
+ * Checks for new entries without changing anything. Also returns true if a stream or a group seems
+ * to be missing, because only a read from a quorum can tell.
+ */
+async function mayHaveMore(
+  session: RespSession,
+  { keys, group }: GroupRequest,
+  level: ConsistencyCode,
+): Promise<boolean> {
+  for (const key of keys) {
+    const hasMore = (borrowed: FoundValue | undefined) => {
+      if (!isStream(borrowed)) return true
+      const found = streamIn(streamOf(borrowed))
+      return !found.isKnownIdle(group) && findGroup(found, group)?.hasNew !== false
+    }
+    if (await seemsToHold(session, key, level, hasMore)) return true
+  }
+  return false
+}
+
+function isStream(found: FoundValue | undefined): boolean {
+  return found !== undefined && typeOf(found) === 'stream'
+}
+
+const lostGroup = () =>
+  new ReplyError('NOGROUP the consumer group this client was blocked on no longer exists')
+
+function is(text: Buffer, sign: '$' | '>'): boolean {
+  return text.length === 1 && text.toString('latin1') === sign
+}
+
+/** Finds the keys among the arguments, which may be incomplete. */
+function keysAmong(args: readonly Buffer[]): readonly Buffer[] {
+  let at = 0
+  // The names of the group and the consumer may be any words, even STREAMS.
+  while (at < args.length && wordOf(args[at]) !== 'STREAMS') {
+    at += wordOf(args[at]) === 'GROUP' ? 3 : 1
+  }
+  const from = at + 1
+  return from > args.length ? [] : args.slice(from, from + Math.floor((args.length - from) / 2))
+}
+
+function parseRequest(args: readonly Buffer[], isGroup: false): ReadRequest
+function parseRequest(args: readonly Buffer[], isGroup: true): GroupRequest
+function parseRequest(args: readonly Buffer[], isGroup: boolean): ReadRequest | GroupRequest {
+  let count: number | undefined
+  let blockMs: number | undefined
+  let names: readonly Buffer[] = []
+  let noAck = false
+  let at = 0
+  for (; wordOf(args[at]) !== 'STREAMS' || at + 1 === args.length; at += 1) {
+    const option = wordOf(args[at])
+    const value = args[at + 1]
+    if (option === 'NOACK') {
+      if (!isGroup) throw onlyInGroup('NOACK')
+      noAck = true
+    } else if (value === undefined) throw syntaxError()
+    else if (option === 'COUNT') {
+      const given = parseIndex(value)
+      count = given > 0 ? given : undefined
+      at += 1
+    } else if (option === 'BLOCK') {
+      blockMs = parseIndex(value, 'timeout is not an integer or out of range')
+      if (blockMs < 0) throw refusal('timeout is negative')
+      at += 1
+    } else if (option === 'GROUP' && args[at + 2] !== undefined) {
+      if (!isGroup) throw onlyInGroup('GROUP')
+      names = args.slice(at + 1, at + 3)
+      at += 2
+    } else throw syntaxError()
+  }
+  const rest = args.slice(at + 1)
+  if (rest.length % 2 !== 0) {
+    throw refusal(
+      "Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.",
+    )
+  }
+  const half = rest.length / 2
+  const request = { count, blockMs, keys: rest.slice(0, half), ids: rest.slice(half) }
+  if (!isGroup) return request
+  const [group, consumer] = names
+  if (group === undefined) throw refusal('Missing GROUP option for XREADGROUP')
+  return { ...request, group, consumer: consumer!, noAck }
+}
+
+function onlyInGroup(option: string): ReplyError {
+  return refusal(`The ${option} option is only supported by XREADGROUP. You called XREAD instead.`)
+}

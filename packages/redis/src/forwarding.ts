@@ -1,0 +1,257 @@
+import { type Elsewhere, type ForwardedLogin, NotForwarded } from '@cassiopeia/kv'
+import {
+  CassioError,
+  type ConsistencyCode,
+  type ErrorCode,
+  isErrorCode,
+} from '@cassiopeia/protocol'
+import type { Caller, CommandSpec } from './command'
+import { Encoded, type Reply, ReplyError } from './protocol/reply'
+import { FORWARDED_BYTES_MAX } from './resp-gateway'
+
+/**
+ * Forwards Redis commands to another node, which runs them in `commands/forwarded-commands.ts`.
+ * There are two reasons to forward:
+ * - When several nodes keep changing the same keys, their atomic operations interrupt each other.
+ *   So one node executes all these operations.
+ * - A node outside the keys' home datacenters forwards all changes.
+ *
+ * Pops are forwarded only for the second reason, because their elements are lost if the other node
+ * dies before it answers. Across datacenters there is no choice: competing rounds would time out,
+ * which loses elements even in a healthy cluster.
+ *
+ * The client must not notice the forwarding. So the other node only changes the keys, and returns
+ * all other effects: the replies, the messages that scripts have published, and which keys have
+ * changed. If the other node cannot give the result that the client's node would give, it declines
+ * before changing anything, and the client's node executes the commands itself.
+ */
+
+export type Words = readonly Buffer[]
+type Counts = readonly (readonly [channel: Buffer, subscribers: number])[]
+
+/** The parameters of the node-to-node call 'resp'. */
+export interface ForwardedCommands {
+  /** The words of each command, beginning with its name. */
+  readonly commands: readonly Words[]
+  /** The watched keys, each with the version that it had at WATCH. */
+  readonly watched: readonly (readonly [Buffer, string])[]
+  /**
+   * Whether the commands were queued by MULTI. If so, and the receiver refuses one of them, none
+   * may take effect. Nodes of earlier releases neither send nor read this field.
+   */
+  readonly isTransaction?: boolean | undefined
+  readonly version: 2 | 3
+  /**
+   * The client's login. The sender has checked the commands' permissions, but the receiver must
+   * check the calls that scripts make. Absent if there is nothing to check or to audit.
+   */
+  readonly login?: ForwardedLogin | undefined
+  /**
+   * If set, the receiver answers with a `ForwardedAnswer`. Nodes of earlier releases ignore this
+   * field and never send it. They answer with only the replies, and publish messages themselves.
+   */
+  readonly origin?: Origin | undefined
+  /** The sender's map epoch, to detect a keyspace that was since dropped or renamed. */
+  readonly epoch?: number
+}
+
+/** The state of the client's node that affects the results of commands. */
+export interface Origin {
+  readonly maxValueBytes: number
+  /**
+   * The number of subscribers of each channel. Absent if no script seems to publish, or if there
+   * are more than `CHANNELS_MAX` channels.
+   */
+  readonly channels?: Counts | undefined
+  /** The client's datacenter, if it is at LOCAL_QUORUM. Earlier releases ignore this field. */
+  readonly datacenter?: string | undefined
+}
+
+export interface ForwardedAnswer {
+  /** An encoded reply or an error for each command. Null if a watched key has changed. */
+  readonly replies: readonly (Buffer | readonly [message: string, code: ErrorCode])[] | null
+  readonly messages: readonly (readonly [channel: Buffer, message: Buffer])[]
+  readonly changed: readonly Buffer[]
+}
+
+/** The overhead that is counted for each forwarded word, key or reply, besides its size. */
+export const PART_BYTES = 16
+const CHANNELS_MAX = 256
+const PUBLISHES = /publish/i
+const POPS = /^(?:b?(?:[lr]pop|[lz]mpop|zpop(?:min|max))|spop|getdel)$/
+const READS = /^(?:get|h(?:get|mget|getall|vals)|l(?:index|range)|smembers|[xz](?:rev)?range\w*)$/
+const REMOVALS = /^(?:del|unlink|hdel|ltrim|xtrim|zremrange\w+)$/
+/** Commands that a script names in quotes: those that take a job, and those that store one. */
+const SCRIPT_TAKES = /['"](?:[lrs]pop|[lz]mpop|zpop(?:min|max)|getdel|ltrim|zrem\w*)['"]/i
+const SCRIPT_STORES = /['"](?:\w*push|\w*move|[sxz]add|hm?set)['"]/i
+const NO_ACK = 'NOACK'
+const ERROR_MARK = 45
+
+interface CommandsToForward extends Partial<Pick<ForwardedCommands, 'watched' | 'isTransaction'>> {
+  /** An entry is undefined if that command cannot be forwarded. */
+  readonly commands: readonly (Words | undefined)[]
+  /** Defaults to the caller's level. */
+  readonly level?: ConsistencyCode | undefined
+}
+
+/**
+ * Lets another node execute commands.
+ * @returns undefined if this node should execute them itself. The promise resolves to the replies,
+ *   or to undefined if a watched key has changed. It rejects as `Forwarder.runOnce` does.
+ */
+export function forward(
+  caller: Caller,
+  { commands, watched = [], isTransaction = false, level = caller.level }: CommandsToForward,
+  deadlineMs: number,
+  keys: readonly Buffer[],
+): Promise<readonly Reply[] | undefined> | undefined {
+  const { gateway, version, login, keyspace } = caller
+  if (!commands.every((words) => words !== undefined)) return undefined
+  const pops = commands.some(isPop) || (isTransaction && readsAndRemoves(commands))
+  if (pops && !isFar(caller, keys)) return undefined
+  const channels = commands.some(mayPublish) ? gateway.channels.counts(CHANNELS_MAX) : undefined
+  const named = [...watched, ...(channels ?? [])].map(([name]) => name)
+  const bytes = forwardedBytes(commands.flat()) + forwardedBytes(named)
+  if (bytes > FORWARDED_BYTES_MAX) return undefined
+  const { valueBytesMax } = gateway.node.settings
+  const datacenter = gateway.keyService.datacenterAt(level)
+  const origin: Origin = {
+    maxValueBytes: valueBytesMax,
+    ...(channels && { channels }),
+    ...(datacenter !== undefined && { datacenter }),
+  }
+  const { forwarded } = gateway.node.keyspaceRules
+  const withoutLogin: ForwardedCommands = {
+    commands,
+    watched,
+    isTransaction,
+    version,
+    origin,
+    ...forwarded,
+  }
+  const params = login.isUnchecked ? withoutLogin : { ...withoutLogin, login: login.forwarded() }
+  const homeRequest = { keys, keyspaceId: keyspace?.id, level, deadlineMs }
+  return gateway.forwarder.runOnce({ method: 'resp', params, homeRequest, bytes })?.then(
+    (given) => {
+      const { replies, messages, changed } = parseAnswer(given, commands.length)
+      for (const key of changed) gateway.waiters.wake(key)
+      for (const [channel, message] of messages) void gateway.publish(channel, message)
+      return replies?.map((reply) =>
+        Buffer.isBuffer(reply) ? new Encoded(reply) : new ReplyError(...reply),
+      )
+    },
+    (error: unknown) => {
+      const isLost = !(error instanceof NotForwarded) && commands.some(mayPublish)
+      if (isLost) gateway.remoteSubscribers.onMessagesLost()
+      throw error
+    },
+  )
+}
+
+export function forwardedBytes(parts: readonly Buffer[]): number {
+  return parts.reduce((sum, { length }) => sum + length + PART_BYTES, 0)
+}
+
+/** Whether the Paxos rounds of this node for these keys would cross datacenters. */
+function isFar({ gateway }: Caller, keys: readonly Buffer[]): boolean {
+  const { home } = gateway.node.coordinator
+  return home !== undefined && (home.leaderFor(keys) !== undefined || home.isAnyAway({ keys }))
+}
+
+/** Whether a command removes something that only its reply holds afterwards. */
+function isPop([name, ...args]: Words): boolean {
+  const text = name!.toString('latin1')
+  if (text === 'eval') return isPoppingScript(args[0]!.toString('latin1'))
+  return POPS.test(text) || (text === 'xreadgroup' && args.some(isNoAck))
+}
+
+/** A script that also stores something is taken to keep its job elsewhere, as BullMQ's do. */
+function isPoppingScript(source: string): boolean {
+  return SCRIPT_TAKES.test(source) && !SCRIPT_STORES.test(source)
+}
+
+/** Whether commands pop in two steps, as LRANGE and then LTRIM of one key do. */
+function readsAndRemoves(commands: readonly Words[]): boolean {
+  const read = new Set<string>()
+  return commands.some(([name, key]) => {
+    const text = name!.toString('latin1')
+    if (READS.test(text)) read.add(key!.toString('latin1'))
+    return REMOVALS.test(text) && read.has(key!.toString('latin1'))
+  })
+}
+
+function isNoAck(word: Buffer): boolean {
+  return word.length === NO_ACK.length && word.toString('latin1').toUpperCase() === NO_ACK
+}
+
+/** Guesses whether a script publishes. A miss only costs time: the other node declines. */
+function mayPublish([name, source]: Words): boolean {
+  return name!.includes('eval') && PUBLISHES.test(source!.toString('latin1'))
+}
+
+/** @throws CassioError CASSIO_PROTOCOL. */
+function parseAnswer(given: unknown, count: number): ForwardedAnswer {
+  const isLegacyAnswer = given === null || Array.isArray(given)
+  const { replies, messages, changed } = (
+    isLegacyAnswer
+      ? { replies: given?.map(decodeLegacyError) ?? null, messages: [], changed: [] }
+      : (given ?? {})
+  ) as ForwardedAnswer
+  const isReply = (reply: unknown) =>
+    Buffer.isBuffer(reply) ||
+    (Array.isArray(reply) && typeof reply[0] === 'string' && isErrorCode(reply[1]))
+  const isValid =
+    (replies === null ||
+      (Array.isArray(replies) && replies.length === count && replies.every(isReply))) &&
+    Array.isArray(messages) &&
+    messages.every((each) => Buffer.isBuffer(each?.[0]) && Buffer.isBuffer(each[1])) &&
+    Array.isArray(changed) &&
+    changed.every(Buffer.isBuffer)
+  if (isValid) return { replies, messages, changed }
+  throw new CassioError('CASSIO_PROTOCOL', 'the answer is malformed', { applied: 'unknown' })
+}
+
+/** Nodes of earlier releases encode errors like other replies. */
+function decodeLegacyError(reply: unknown): unknown {
+  if (!Buffer.isBuffer(reply) || reply[0] !== ERROR_MARK) return reply
+  const message = reply.toString('utf8', 1, reply.length - 2)
+  const [, code] = message.split(' ')
+  return [message, isErrorCode(code) ? code : 'CASSIO_INVALID']
+}
+
+/** Returns the words that are sent to forward a command; undefined if it cannot be forwarded. */
+export function wordsOf(caller: Caller, spec: CommandSpec, args: Words): Words | undefined {
+  return spec.forwardedAs ? spec.forwardedAs(caller, args) : [Buffer.from(spec.name), ...args]
+}
+
+/** Forwards a single command. The promise rejects if the command fails. */
+export type Forwarder = Elsewhere<Reply>
+
+export function forwarderFor(caller: Caller, spec: CommandSpec, args: Words): Forwarder {
+  return (deadlineMs, keys) =>
+    forward(caller, { commands: [wordsOf(caller, spec, args)] }, deadlineMs, keys)?.then(
+      (replies) => {
+        const reply = replies![0]
+        if (reply instanceof ReplyError) throw reply
+        return reply
+      },
+    )
+}
+
+/** Changes one key: on another node if `KeyService.passing` forwards the change, else here. */
+export function changeKey<Result = Reply>(
+  { gateway }: Caller,
+  key: Buffer,
+  forwarder: Elsewhere<Result>,
+  runLocally: () => Promise<Result>,
+): Promise<Result> {
+  const forwarded = gateway.keyService.passing(key, forwarder)
+  if (forwarded === undefined) return runLocally()
+  const { keyspaceRules: keyspaces } = gateway.node
+  const { epoch } = keyspaces
+  return forwarded.catch((error) => {
+    if (!(error instanceof NotForwarded)) throw error
+    keyspaces.check(key, epoch)
+    return runLocally()
+  })
+}

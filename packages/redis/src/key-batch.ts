@@ -1,0 +1,97 @@
+import { forEachLimited } from '@cassiopeia/env'
+import { optionToRaise } from '@cassiopeia/kv'
+import { CassioError } from '@cassiopeia/protocol'
+import { ReplyError } from './protocol/reply'
+import { replyErrorOf, unrepeatable } from './protocol/reply-errors'
+import type { RespSession } from './resp-session'
+
+/** An upper bound on the bytes that RESP's framing adds to each value of an answer. */
+const REPLY_OVERHEAD_BYTES = 16
+
+/**
+ * Calls `run` for each item of a command, up to `parallelKeysMax` at a time. No further call starts
+ * after a failure or after the client has disconnected. Long lists yield to the event loop.
+ *
+ * @returns the results in the order of the items.
+ * @throws the first error, once all started calls have ended. An error of a write that may have
+ * been applied takes precedence.
+ */
+export async function forEach<Item, Result>(
+  session: RespSession,
+  items: readonly Item[],
+  run: (item: Item) => Promise<Result>,
+): Promise<Result[]> {
+  const results = new Array<Result>(items.length)
+  const { parallelKeysMax, slices } = session.gateway
+  const job = slices.newJob()
+  let started = 0
+  let pause: Promise<void> | undefined
+  const errors = await forEachLimited(
+    items.values(),
+    Math.min(parallelKeysMax, items.length),
+    async (item, index) => {
+      started += 1
+      results[index] = await run(item)
+      if (started === items.length || !slices.mustWait(job)) return
+      pause ??= slices.wait(job).then(() => {
+        pause = undefined
+      })
+      await pause
+    },
+    () => session.closed,
+  )
+  if (errors.length > 0) throw gravestOf(errors as Error[])
+  if (session.closed) throw new CassioError('CASSIO_CLOSED', 'the client has disconnected')
+  return results
+}
+
+/** Returns the first error of a write that may have been applied, or else the first error. */
+export function gravestOf(errors: readonly Error[]): Error {
+  return errors.find((error) => (error as CassioError).applied === 'unknown') ?? errors[0]!
+}
+
+/**
+ * The error for a command that was done for some of its keys only.
+ * @param what What has happened to these keys, such as 'set'.
+ */
+export function partlyDone(error: Error, done: number, all: number, what: string): ReplyError {
+  const reply = replyErrorOf(error)
+  const { message, code } = done > 0 ? unrepeatable(reply) : reply
+  return new ReplyError(`${message}; ${done} of ${all} keys are ${what}`, code)
+}
+
+/**
+ * Limits the size of an answer with many values. Each value counts against the connection's limit
+ * for unread output, and against the node's budget for unread answers.
+ */
+export class ReplySizeLimit {
+  private left: number
+  private bytes = 0
+
+  constructor(private readonly session: RespSession) {
+    this.left = session.gateway.node.settings.outputBytesMax - session.outputBytes
+  }
+
+  /** @throws CassioError CASSIO_OVERLOADED if the answer would become too large. */
+  take(bytes: number): void {
+    if (this.fits(bytes)) return
+    throw new CassioError('CASSIO_OVERLOADED', this.cause())
+  }
+
+  /** Like `take`, but returns false instead of throwing. */
+  fits(bytes: number): boolean {
+    const all = bytes + REPLY_OVERHEAD_BYTES
+    this.left -= all
+    this.bytes += all
+    return this.left > 0 && this.session.writer.answers.gather(all)
+  }
+
+  private cause(): string {
+    const { answerBytesMax, memory } = this.session.gateway.node.settings
+    const advice = 'the answer would be too large; ask for fewer keys'
+    if (this.bytes > answerBytesMax / 2) {
+      return `${advice}, or raise the node's ${optionToRaise(memory, 'answers', 'answerBytesMax')}`
+    }
+    return this.left <= 0 ? advice : 'too many answers are waiting for clients to read them'
+  }
+}

@@ -1,0 +1,124 @@
+import { type ClientKeyspace, PAGE_CELLS_MAX } from '@cassiopeia/kv'
+import { partitionOfKey } from '@cassiopeia/placement'
+import {
+  CassioError,
+  type ConsistencyCode,
+  cellKey,
+  cellSize,
+  consistencyName,
+  isKeyspaceKey,
+  type ScanCursor,
+  withoutKeyspace,
+} from '@cassiopeia/protocol'
+import { Glob } from './arguments/glob'
+import { COUNT_MAX } from './arguments/scan-options'
+import { ReplySizeLimit } from './key-batch'
+import type { RespSession } from './resp-session'
+
+/**
+ * While a scan is still within its first partition, each further page is this many times larger
+ * than the previous page.
+ */
+const PARTIAL_GROWTH = 8
+
+/** The keys of consecutive whole partitions, as clients see them. */
+export interface KeyRange {
+  readonly keys: readonly Buffer[]
+  /** The partition at which to continue, relative to the keyspace's first; 0 at the end. */
+  readonly next: number
+}
+
+/**
+ * Reads the keys of one or more whole partitions, beginning with the partition `from`. A
+ * partition's number is therefore enough to continue, on any node. Only keys that the client may
+ * read are returned.
+ *
+ * @param count Roughly how many keys are wanted. The result may be empty. It may also be much
+ * larger, because a partition is never split.
+ * @param start Returns only keys that begin with these bytes.
+ * @throws CassioError as reads do.
+ */
+export async function scanKeys(
+  session: RespSession,
+  keyspace: ClientKeyspace,
+  from: number,
+  count: number,
+  start?: Buffer,
+  level: ConsistencyCode = session.level,
+): Promise<KeyRange> {
+  const { gateway, login } = session
+  const { node } = gateway
+  const { view } = node
+  const { partitionBits } = view.table
+  const { permissions } = login
+  keyspace.check()
+  if (keyspace.id === 0 && start !== undefined && isKeyspaceKey(start)) return { keys: [], next: 0 }
+  const prefix = keyspace.id === 0 ? start : keyspace.wholePrefix(start ?? Buffer.alloc(0))
+  const first = keyspace.number * 2 ** partitionBits
+  // A prefix that the caller may not read gives an empty result. But if the caller may read nothing
+  // at all in this keyspace, the scan below refuses the request.
+  const isOutside = prefix !== undefined && permissions.readableWithin(prefix).isEmpty
+  if (isOutside && !permissions.readableWithin(keyspace.prefix).isEmpty)
+    return { keys: [], next: 0 }
+  const budget = new ReplySizeLimit(session)
+  const keys: Buffer[] = []
+  let cursor: ScanCursor = { partition: first + from }
+  // Ask for one extra key: a full page does not show whether its last partition is complete.
+  let limit = count + 1
+  for (;;) {
+    const params = { ...cursor, level: consistencyName(level), keysOnly: true, packed: true }
+    const page = await node.scan(
+      { ...params, ...(prefix && { prefix }), limit: Math.min(limit, PAGE_CELLS_MAX) },
+      gateway.deadlineMs,
+      login,
+    )
+    const { cells } = page
+    for (let at = 0; at < cells.length; at += cellSize(cells, at)) {
+      const key = cellKey(cells, at)
+      budget.take(key.length)
+      keys.push(key)
+    }
+    // The partition in which the page ends is incomplete. Earlier ones are complete.
+    const wholeTo = page.next?.partition ?? first + 2 ** partitionBits
+    if (page.next === undefined || wholeTo > first + from) {
+      while (keys.length > 0 && partitionOfKey(keys.at(-1)!, partitionBits) >= wholeTo) keys.pop()
+      const named = keyspace.id === 0 ? keys : keys.map((key) => withoutKeyspace(key))
+      return { keys: named, next: wholeTo % 2 ** partitionBits }
+    }
+    cursor = page.next
+    limit *= PARTIAL_GROWTH
+  }
+}
+
+/** Visits all keys of a keyspace that begin with `prefix`. Throws if the client disconnects. */
+export async function forAllKeys(
+  session: RespSession,
+  keyspace: ClientKeyspace,
+  prefix: Buffer | undefined,
+  visit: (key: Buffer) => void,
+): Promise<void> {
+  let from = 0
+  do {
+    const { keys, next } = await scanKeys(session, keyspace, from, COUNT_MAX, prefix)
+    keys.forEach(visit)
+    from = next
+    if (session.closed) throw new CassioError('CASSIO_CLOSED', 'the client has disconnected')
+  } while (from !== 0)
+}
+
+/** Runs KEYS. */
+export async function listKeys(
+  session: RespSession,
+  [pattern]: Buffer[],
+  keyspace: ClientKeyspace = session.keyspace,
+): Promise<Buffer[]> {
+  const glob = new Glob(pattern!)
+  const budget = new ReplySizeLimit(session)
+  const found: Buffer[] = []
+  await forAllKeys(session, keyspace, glob.prefix, (key) => {
+    if (!glob.matches(key)) return
+    budget.take(key.length)
+    found.push(key)
+  })
+  return found
+}

@@ -1,0 +1,98 @@
+import type { AtomicKeys } from '@cassiopeia/kv'
+import { parseInteger, refusal } from '@cassiopeia/protocol'
+import type { MultiKeyOperation } from './command'
+import { type Caller, type Command, type CommandSpec, planOn } from './command'
+import { forwarderFor } from './forwarding'
+import type { ReplyError } from './protocol/reply'
+import { isCommandError, replyErrorOf } from './protocol/reply-errors'
+
+/**
+ * Returns a command as an operation that a transaction or a script can run.
+ * @returns undefined for commands that can be part of neither.
+ * @throws ReplyError for wrong arguments.
+ */
+export function operationOf(
+  { spec }: Pick<Command, 'spec'>,
+  session: Caller,
+  args: readonly Buffer[],
+): MultiKeyOperation | undefined {
+  const plan = planOn(spec, args)
+  if (plan === undefined) return spec.multiKey?.(session, args)
+  const operation = plan(args.slice(1), session.gateway.planContext, args[0]!)
+  return (keys) => keys.update(args[0]!, operation)
+}
+
+/** Runs the commands of one transaction, and notices if the node refuses one of them. */
+export class CommandRunner {
+  /** The first error that came from the node, not from a command. It aborts the transaction. */
+  refusal: ReplyError | undefined
+
+  constructor(private readonly keys: AtomicKeys) {}
+
+  /**
+   * Runs one command. Keep calling this after a refusal: commands guess the collection elements
+   * that have not been read yet, and a wrong guess may have caused the refusal. If all commands
+   * run, all their guesses are checked in one round trip.
+   * @returns the command's reply, or its error. A command that fails changes nothing.
+   */
+  run<Result>(operation: (keys: AtomicKeys) => Result): Result | ReplyError {
+    try {
+      return this.keys.attempt(() => operation(this.keys))
+    } catch (error) {
+      const reply = replyErrorOf(error as Error)
+      if (!isCommandError(error)) this.refusal ??= reply
+      return reply
+    }
+  }
+}
+
+/** Defines a command that changes several keys atomically. */
+export function multiKeyCommand(
+  spec: Omit<CommandSpec, 'run' | 'multiKey'> & Required<Pick<CommandSpec, 'multiKey'>>,
+): CommandSpec {
+  const command: CommandSpec = {
+    ...spec,
+    run: (session, args) => {
+      const forwarder = forwarderFor(session, command, args)
+      const operation = spec.multiKey(session, args)
+      return session.gateway.keyService.transact(operation, keysOf(spec, args), {
+        elsewhere: forwarder,
+        client: session,
+        level: session.level,
+      })
+    },
+  }
+  return command
+}
+
+/** The key positions that COMMAND shows if only the first key has a fixed position. */
+export const FIRST_KEY = Object.freeze({ first: 1, last: 1, step: 1 })
+
+export function keysOf(
+  { keys, keysIn }: Pick<CommandSpec, 'keys' | 'keysIn'>,
+  args: readonly Buffer[],
+): readonly Buffer[] {
+  if (keysIn !== undefined) return keysIn(args)
+  if (keys === undefined) return []
+  return args.filter((_, index) => isKeyAt(keys, index, args.length))
+}
+
+/** Whether the argument with this index is a key. @param count The number of arguments. */
+export function isKeyAt(keys: CommandSpec['keys'], index: number, count: number): boolean {
+  if (keys === undefined) return false
+  const last = keys.last < 0 ? count + keys.last : keys.last - 1
+  return index >= keys.first - 1 && index <= last && (index + 1 - keys.first) % keys.step === 0
+}
+
+/**
+ * Returns the keys that follow a `numkeys` argument.
+ * @param countAt The index of that argument.
+ * @throws ReplyError if fewer keys follow than it says.
+ */
+export function countedKeys(args: readonly Buffer[], countAt: number): readonly Buffer[] {
+  const message = 'Invalid arguments specified for command'
+  const count = Number(parseInteger(args[countAt]!, message))
+  const rest = args.slice(countAt + 1)
+  if (count < 1 || count > rest.length) throw refusal(message)
+  return rest.slice(0, count)
+}

@@ -1,0 +1,124 @@
+import type { SimulatedCluster } from '@cassiopeia/server'
+import { Watcher } from '../../../kv/src/replication/watch/watcher'
+import { withCluster } from '../../../kv/test/node/support'
+import { RespClient } from '../resp-client'
+
+const three = { nodes: 3, seed: 1, node: { partitionBits: 10 } }
+type Step = (cluster: SimulatedCluster) => unknown
+
+afterEach(() => jest.restoreAllMocks())
+
+async function subscribe(cluster: SimulatedCluster, channel: string) {
+  const client = await RespClient.dial(cluster, 1)
+  await cluster.run(client.ask('SUBSCRIBE', channel))
+  return client
+}
+
+/** Node 0 publishes 20 messages during a fault. Returns what a subscriber of node 1 has seen. */
+async function outcomeOf(begin: Step, faultMs: number, end: Step) {
+  let outcome: unknown
+  await withCluster(three, async (cluster) => {
+    const listener = await subscribe(cluster, 'news')
+    const sentinel = await subscribe(cluster, '+sentinel')
+    const publishers: RespClient[] = []
+    for (let i = 0; i < 20; i += 1) publishers.push(await RespClient.dial(cluster, 0))
+    await begin(cluster)
+    for (const publisher of publishers) {
+      void publisher.ask('PUBLISH', 'news', 'text')
+      await cluster.advance(faultMs / 20)
+    }
+    await end(cluster)
+    await cluster.advance(15_000)
+    let messages = 0
+    for (const _ of publishers) void listener.next().then(() => messages++)
+    await cluster.advance(1)
+    outcome = listener.closed ? 'closed' : messages
+    expect(sentinel.closed).toBe(false)
+  })
+  return outcome
+}
+
+const nothing: Step = () => {}
+const cut: Step = (cluster) => cluster.partition([[0], [1, 2]])
+const heal: Step = (cluster) => cluster.heal()
+const restart: Step = (cluster) => cluster.run(cluster.restart(0))
+const kill: Step = (cluster) => cluster.kill(0)
+const cutOfReturn: Step = (cluster) => {
+  kill(cluster)
+  heal(cluster)
+  return restart(cluster)
+}
+
+test.each<[string, Step, number, Step, unknown]>([
+  ['the subscriber is paused', (c) => c.pause(1), 4_000, (c) => c.resume(1), 20],
+  ['the sender is paused', (c) => c.pause(0), 4_000, (c) => c.resume(0), 20],
+  ['a cut that TCP outlasts', cut, 3_000, heal, 20],
+  ['the sender stops in order', nothing, 100, (c) => c.run(c.node(0).close()), 20],
+  [
+    'the sender is drained',
+    nothing,
+    100,
+    (c) =>
+      c.run(
+        c.add().then(() => c.drain(0)),
+        600_000,
+      ),
+    20,
+  ],
+  ['a long cut', cut, 11_500, heal, 'closed'],
+  ['a cut without an end', cut, 1_000, nothing, 'closed'],
+  ['the sender dies', nothing, 100, kill, 'closed'],
+  ['the sender restarts after a cut', cut, 500, cutOfReturn, 'closed'],
+])('resp: a subscriber, and %s: all messages or a disconnect', async (_, begin, ms, end, seen) => {
+  expect(await outcomeOf(begin, ms, end)).toBe(seen)
+})
+
+test('resp: a client subscribes during a cut: disconnected only if a message was lost', async () => {
+  for (const isLost of [true, false]) {
+    await withCluster(three, async (cluster) => {
+      const publisher = await RespClient.dial(cluster, 0)
+      cut(cluster)
+      await cluster.advance(15_000)
+      const listener = await subscribe(cluster, 'news')
+      if (isLost) await cluster.run(publisher.ask('PUBLISH', 'news', 'text'))
+      heal(cluster)
+      await cluster.advance(15_000)
+      expect(listener.closed).toBe(isLost)
+    })
+  }
+})
+
+test('resp: keyspace notifications have a gap: only their subscribers are disconnected', () =>
+  withCluster(three, async (cluster) => {
+    const listeners = [
+      await subscribe(cluster, '__keyevent@0__:set'),
+      await subscribe(cluster, 'a'),
+    ]
+    const { take } = Watcher.prototype
+    jest.spyOn(Watcher.prototype, 'take').mockImplementationOnce(function (this: Watcher) {
+      return { ...take.call(this), events: [{ type: 'gap', reason: 'planted' }] }
+    })
+    await cluster.run((await RespClient.dial(cluster, 0)).ask('SET', 'k', 'v'))
+    await cluster.advance(1_000)
+    expect(listeners.map(({ closed }) => closed)).toEqual([true, false])
+  }))
+
+test.each([
+  ['another node is paused: each is reported once', [0], 12],
+  ['no quorum confirms them: the subscriber is disconnected', [0, 2], 'closed'],
+])('resp: keys expire while %s', (_, paused, seen) =>
+  withCluster(three, async (cluster) => {
+    const listener = await subscribe(cluster, '__keyevent@0__:expired')
+    const writer = await RespClient.dial(cluster, 1)
+    for (let i = 0; i < 12; i += 1) await cluster.run(writer.ask('SET', `k${i}`, 'v', 'PX', 2_000))
+    await cluster.advance(1_000)
+    for (const node of paused) cluster.pause(node)
+    await cluster.advance(8_000)
+    for (const node of paused) cluster.resume(node)
+    await cluster.advance(10_000)
+    let messages = 0
+    for (let i = 0; i < 24; i += 1) void listener.next().then(() => messages++)
+    await cluster.advance(1)
+    expect(listener.closed ? 'closed' : messages).toBe(seen)
+  }),
+)
