@@ -58,6 +58,9 @@ const IMPORTS: Readonly<Record<string, readonly string[]>> = {
   ],
 }
 
+/** How many names the layers may use of `kv`. Lower it when an export goes; do not raise it. */
+const KV_EXPORTS_MAX = 250
+
 /** A newcomer cannot survey a folder with more files than this. Subfolders do not count. */
 const FOLDER_FILES_MAX = 35
 
@@ -334,6 +337,31 @@ describe('tidy', () => {
       }
     }
   })
+
+  test('tidy: the index of kv: names each export, has no more than before, and none is unused', () => {
+    const index = withoutComments(readFileSync(join(root, 'packages/kv/src/index.ts'), 'utf8'))
+    const namesIn = (text: string, lists: RegExp) =>
+      [...text.matchAll(lists)].flatMap(
+        ([, list]) => list!.replaceAll(/\btype /g, '').match(/\w+/g)!,
+      )
+    const exported = namesIn(index, /\{([^}]*)\}/g)
+    const layers = ['redis', 'tables', 'server']
+      .flatMap(sources)
+      .map((file) => readFileSync(file, 'utf8'))
+    const used = new Set(namesIn(layers.join(''), /\{([^{}]*)\} from '@cassiopeia\/kv'/g))
+    expect(index).not.toContain('export *')
+    expect(exported.length).toBeLessThanOrEqual(KV_EXPORTS_MAX)
+    expect(exported.filter((name) => !used.has(name))).toEqual([])
+  })
+
+  test.each(Object.entries(IMPORTS))(
+    'tidy: README of %s: says what it may import',
+    (name, allowed) => {
+      const readme = readFileSync(join(root, 'packages', name, 'README.md'), 'utf8')
+      const [, list] = /^It may import ([^.]*)\./m.exec(readme)!
+      expect([...list!.matchAll(/`(\w+)`/g)].map(([, each]) => each)).toEqual(allowed)
+    },
+  )
 
   test('tidy: folders: none is crowded', () => {
     const counts = new Map<string, number>()
