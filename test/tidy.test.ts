@@ -85,7 +85,14 @@ const FOLDERS: Readonly<Record<string, readonly string[]>> = {
     ...under('replication', [
       ...['whole', 'replica', 'hints', 'whole/tails', 'repair', 'headers'],
       ...within('paxos', ['operations', 'common', 'steps', 'proposer', 'home', 'acceptor']),
-      ...['transactions', 'coordinator', 'coordinator/scans', 'streaming', 'watch'],
+      ...[
+        'transactions',
+        'coordinator/admission',
+        'coordinator',
+        'coordinator/scans',
+        'streaming',
+        'watch',
+      ],
     ]),
     ...under('services', ['reports', 'diagnostics', 'traces', 'keys', 'keyspaces', 'collections']),
     'protocols/native',

@@ -89,12 +89,17 @@ export type { StagingCaller } from './services/collections/staging'
 
 // Plain requests, slices and mutations, as the coordinator sends them to the replicas.
 
+export { type RequestGate, refusalError } from './replication/coordinator/admission/request-gate'
+export {
+  type Refusal,
+  type Waiter,
+  WaitQueue,
+} from './replication/coordinator/admission/wait-queue'
 export { type AnsweredPartition, confirmNext } from './replication/coordinator/confirm-next'
 export { type DeleteKeysOptions, deleteKeys } from './replication/coordinator/delete-keys'
 export { parseKey } from './replication/coordinator/explainer'
 export { epochIn } from './replication/coordinator/keyspace-rules'
 export { PARTITION_OPERATIONS_MAX, type Requester } from './replication/coordinator/operation'
-export { type RequestGate, refusalError } from './replication/coordinator/request-gate'
 export { assignReplicas } from './replication/coordinator/scans/assign-replicas'
 export { ScanHedge } from './replication/coordinator/scans/scan-hedge'
 export { parsePageAnswer } from './replication/coordinator/scans/scan-messages'
@@ -104,7 +109,6 @@ export {
   Scanner,
 } from './replication/coordinator/scans/scanner'
 export { TombstonePiles } from './replication/coordinator/tombstone-piles'
-export { type Refusal, type Waiter, WaitQueue } from './replication/coordinator/wait-queue'
 
 // Atomic operations and transactions.
 

@@ -1,9 +1,9 @@
 import { NodeConnection } from '../../../packages/client/src/connection/node-connection'
 import { Dispatcher } from '../../../packages/client/src/dispatch/dispatcher'
 import { NodeCapacity } from '../../../packages/client/src/dispatch/node-capacity'
+import { RequestGate } from '../../../packages/kv/src/replication/coordinator/admission/request-gate'
 import { BusyReplicas } from '../../../packages/kv/src/replication/coordinator/busy-replicas'
 import { Coordination } from '../../../packages/kv/src/replication/coordinator/coordination'
-import { RequestGate } from '../../../packages/kv/src/replication/coordinator/request-gate'
 import { WriteCoordinator } from '../../../packages/kv/src/replication/coordinator/write-coordinator'
 import { StepSender } from '../../../packages/kv/src/replication/paxos/steps/step-sender'
 import { AtomicShare } from '../../../packages/kv/src/replication/replica/atomic-share'
@@ -102,7 +102,7 @@ export const OVERLOAD_BUGS: readonly PlantedBug[] = [
     // Few seeds of an overloaded cluster leave one node with little but the others' writes.
     rig: 'tests',
     name: "a node's work as a replica permits no refusals",
-    suites: ['packages/kv/test/replication/coordinator/request-gate'],
+    suites: ['packages/kv/test/replication/coordinator/admission/request-gate'],
     tests: 'works as a replica',
     plant: () => replace(RequestGate, 'countCells', () => () => undefined),
   },

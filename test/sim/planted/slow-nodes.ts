@@ -1,6 +1,6 @@
 import { NodeDelays } from '../../../packages/client/src/dispatch/node-delays'
 import { LagMeter } from '../../../packages/kv/src/cluster/health/lag-meter'
-import { RequestGate } from '../../../packages/kv/src/replication/coordinator/request-gate'
+import { RequestGate } from '../../../packages/kv/src/replication/coordinator/admission/request-gate'
 import { WriteConflicts } from '../../../packages/kv/src/replication/coordinator/write-conflicts'
 import type { Scene } from '../slow-nodes/world'
 import { all, around, replace } from './planted-bug'

@@ -11,8 +11,15 @@ import {
   writeUint32,
 } from '@cassiopeia/protocol'
 import type { Link } from '../../base/transport/link'
-import { type RequestGate, refusalError } from '../../replication/coordinator/request-gate'
-import { type Refusal, type Waiter, WaitQueue } from '../../replication/coordinator/wait-queue'
+import {
+  type RequestGate,
+  refusalError,
+} from '../../replication/coordinator/admission/request-gate'
+import {
+  type Refusal,
+  type Waiter,
+  WaitQueue,
+} from '../../replication/coordinator/admission/wait-queue'
 
 /** Refusals are encoded once: they are frequent, and creating an error costs more than a write. */
 const FAULTS = Object.freeze({

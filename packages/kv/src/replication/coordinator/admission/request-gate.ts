@@ -1,7 +1,7 @@
 import { type Ports, type Timer, tuningOf } from '@cassiopeia/env'
 import { CassioError, ConsistencyLevel, invariant } from '@cassiopeia/protocol'
-import type { Counters } from '../../base/common/counters'
-import type { LoopTime } from '../../base/transport/loop-time'
+import type { Counters } from '../../../base/common/counters'
+import type { LoopTime } from '../../../base/transport/loop-time'
 import { AdaptiveLimit } from './adaptive-limit'
 import type { Refusal, Waiter, WaitQueue } from './wait-queue'
 

@@ -1,4 +1,4 @@
-import { AdaptiveLimit } from '../../../src/replication/coordinator/adaptive-limit'
+import { AdaptiveLimit } from '../../../../src/replication/coordinator/admission/adaptive-limit'
 
 test('adaptive limit: few requests are slow: twice their time is tolerated', () => {
   const limit = new AdaptiveLimit(256)

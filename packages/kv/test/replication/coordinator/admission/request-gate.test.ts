@@ -1,8 +1,8 @@
 import { Simulation, sleep } from '@cassiopeia/env'
-import { Counters } from '../../../src/base/common/counters'
-import { LoopTime } from '../../../src/base/transport/loop-time'
-import { RequestGate } from '../../../src/replication/coordinator/request-gate'
-import { WaitQueue } from '../../../src/replication/coordinator/wait-queue'
+import { Counters } from '../../../../src/base/common/counters'
+import { LoopTime } from '../../../../src/base/transport/loop-time'
+import { RequestGate } from '../../../../src/replication/coordinator/admission/request-gate'
+import { WaitQueue } from '../../../../src/replication/coordinator/admission/wait-queue'
 
 const ANSWERS = 90
 const LIMITS = { operationsMax: 10_000, operationBytesMax: 10_000 }
