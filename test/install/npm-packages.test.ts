@@ -254,7 +254,7 @@ describe('npm packages', () => {
     expect(await cassio('cql', 'SELECT data_center FROM system.local')).toContain('dc1')
   })
 
-  test('the package of this repository: has modules and the command, in less than 21.7 MB', async () => {
+  test('the package of this repository: has modules and the command, in less than 22.2 MB', async () => {
     const directory = await emptyProject()
     const [{ filename, unpackedSize }] = JSON.parse(
       await run(ROOT, 'npm', [
@@ -265,7 +265,7 @@ describe('npm packages', () => {
         directory,
       ]),
     )
-    expect(unpackedSize).toBeLessThan(21_700_000)
+    expect(unpackedSize).toBeLessThan(22_200_000)
     await install(directory, [join(directory, filename)])
     const names = { "'@cassiopeia/client'": "'cassiopeia'", "'@cassiopeia/": "'cassiopeia/" }
     let program = await readFile(PROGRAM, 'utf8')

@@ -1,5 +1,6 @@
 import type { ClusterMap, ClusterMember, MapChange } from '@cassiopeia/protocol'
 import type { Node, SimulatedCluster } from '@cassiopeia/server'
+import { GoalRows } from '../../../packages/kv/src/cluster/topology/goal-rows'
 import { authorityOf } from '../members/map-watch'
 import type { PlannedAutopilot } from './draw-autopilot'
 
@@ -110,10 +111,7 @@ export class CareChecker {
     const lead = this.leads.get(leader)
     const hasSlept = lead === undefined || this.cluster.simulation.nowMs - lead.awakeMs > PAUSE_MS
     if (hasSlept || lead.sinceMs > limitMs) return 'the leader is new, or was paused'
-    const isMember = (seat: number) => map.members.some(({ id }) => id === map.seats[seat])
-    if ([...map.rows.values()].some(({ holders }) => !holders.every(isMember))) {
-      return 'an earlier removal is unfinished'
-    }
+    if (mayStillRestore(map, member)) return 'an earlier removal is unfinished'
     const away = map.members.filter(({ id }) => !sees(leader, id))
     return reasonToKeep(map, away) ?? (member.phase ? undefined : lackWithout(map, member))
   }
@@ -142,6 +140,22 @@ export class CareChecker {
     }
     if (!this.isOver) cluster.simulation.at(nowMs + LOOK_EVERY_MS, () => this.look())
   }
+}
+
+/**
+ * Whether an earlier removal has left a partition short that can be restored while `dead` stays a
+ * member. A partition that is to move to `dead` cannot, so waiting for it would never end. Unless
+ * `dead` holds that partition, its removal costs the partition no replica.
+ */
+function mayStillRestore(map: ClusterMap, dead: ClusterMember): boolean {
+  const isMember = (seat: number) => map.members.some(({ id }) => id === map.seats[seat])
+  const seat = map.seats.indexOf(dead.id)
+  const goal = new GoalRows(map, map.seats)
+  return [...map.rows].some(
+    ([partition, { holders }]) =>
+      !holders.every(isMember) &&
+      (holders.includes(seat) || !goal.rowOf(partition).holders.includes(seat)),
+  )
 }
 
 function sees(node: Node, id: string): boolean {

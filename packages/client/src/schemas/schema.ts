@@ -9,16 +9,18 @@ export interface StandardSchema<Input = unknown, Output = Input> {
   readonly '~standard': {
     readonly version: 1
     readonly vendor: string
-    readonly validate: (value: unknown) => Verdict<Output> | Promise<Verdict<Output>>
+    readonly validate: (value: unknown) => SchemaResult<Output> | Promise<SchemaResult<Output>>
     readonly types?: { readonly input: Input; readonly output: Output } | undefined
   }
 }
 
-type Verdict<Output> =
+/** What a schema answers: the value, or why it is refused. */
+export type SchemaResult<Output> =
   | { readonly value: Output; readonly issues?: undefined }
-  | { readonly issues: readonly Issue[] }
+  | { readonly issues: readonly SchemaIssue[] }
 
-interface Issue {
+/** One reason for which a schema refuses a value. */
+export interface SchemaIssue {
   readonly message: string
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined
 }
@@ -67,7 +69,7 @@ export class ValueChecker {
   write(key: Key, given: unknown): Soon<unknown> {
     return andThen(this.parse(key, given, 'the new value'), (output) => {
       if (isDeepStrictEqual(output, given)) return output
-      const choose = (again: Verdict<unknown>) =>
+      const choose = (again: SchemaResult<unknown>) =>
         !again.issues && isDeepStrictEqual(again.value, output) ? output : given
       // A transform may throw at its own output.
       try {
@@ -80,7 +82,7 @@ export class ValueChecker {
   }
 
   private parse(key: Key, value: unknown, what: string): Soon<unknown> {
-    return andThen(this.schema['~standard'].validate(value), (verdict: Verdict<unknown>) => {
+    return andThen(this.schema['~standard'].validate(value), (verdict: SchemaResult<unknown>) => {
       if (!verdict.issues) return verdict.value
       const name = JSON.stringify([this.prefix, key].map((part) => Buffer.from(part)).join(''))
       const issues = verdict.issues.slice(0, ISSUES_SHOWN_MAX).map(describeIssue).join('; ')
@@ -91,7 +93,7 @@ export class ValueChecker {
   }
 }
 
-function describeIssue({ message, path = [] }: Issue): string {
+function describeIssue({ message, path = [] }: SchemaIssue): string {
   const names = Array.from(path, (step) => String(typeof step === 'object' ? step.key : step))
   return names.length === 0 ? message : `${names.join('.')}: ${message}`
 }

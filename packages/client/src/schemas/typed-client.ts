@@ -23,20 +23,23 @@ export interface PrefixOptions<Value, Input = Value> {
   readonly schema: StandardSchema<Input, Value>
 }
 
-type Decoded<Options> = Omit<Options, 'valueEncoding'>
-type AsBuffers = { readonly keyEncoding: 'buffer' }
-
 /**
  * A client for keys with one prefix and one type of value, made by `client.withPrefix`. Reads return
  * a `Value`. Writes take an `Input`, which differs if the schema has defaults or transforms.
  */
 export interface TypedClient<Value, Input = Value> {
   /** Reads a key, like `client.get`. */
-  get(key: Key, options?: Decoded<ValueOptions>): Promise<Value | undefined>
+  get(key: Key, options?: Omit<ValueOptions, 'valueEncoding'>): Promise<Value | undefined>
   /** Reads a value with its stamp and expiry, like `client.getEntry`. */
-  getEntry(key: Key, options?: Decoded<ValueOptions>): Promise<Entry<Value> | undefined>
+  getEntry(
+    key: Key,
+    options?: Omit<ValueOptions, 'valueEncoding'>,
+  ): Promise<Entry<Value> | undefined>
   /** Reads many keys, like `client.getMany`. */
-  getMany(keys: Iterable<Key>, options?: Decoded<ValueOptions>): Promise<(Value | undefined)[]>
+  getMany(
+    keys: Iterable<Key>,
+    options?: Omit<ValueOptions, 'valueEncoding'>,
+  ): Promise<(Value | undefined)[]>
   /** Stores a value, like `client.set`. With an async schema, do not change it meanwhile. */
   set(key: Key, value: Input, options?: WriteOptions): Promise<WriteReceipt>
   /** Sets many keys, like `client.setMany`. If the schema refuses one value, none is sent. */
@@ -53,13 +56,17 @@ export interface TypedClient<Value, Input = Value> {
     options?: CallOptions,
   ): Promise<Result>
   /** With `keyEncoding: 'buffer'`, the keys are Buffers. */
-  scan(options: Decoded<ScanOptions> & AsBuffers): AsyncGenerator<ScanEntry<Value, Buffer>, void>
+  scan(
+    options: Omit<ScanOptions, 'valueEncoding'> & { readonly keyEncoding: 'buffer' },
+  ): AsyncGenerator<ScanEntry<Value, Buffer>, void>
   /** Iterates like `client.scan`. With a schema, it fails at a value that does not fit. */
-  scan(options?: Decoded<ScanOptions>): AsyncGenerator<ScanEntry<Value>, void>
+  scan(options?: Omit<ScanOptions, 'valueEncoding'>): AsyncGenerator<ScanEntry<Value>, void>
   /** With `keyEncoding: 'buffer'`, the keys are Buffers. */
-  watch(options: Decoded<WatchOptions> & AsBuffers): Watch<Value, Buffer>
+  watch(
+    options: Omit<WatchOptions, 'valueEncoding'> & { readonly keyEncoding: 'buffer' },
+  ): Watch<Value, Buffer>
   /** Follows changes, like `client.watch`. An event whose value does not fit has an `error`. */
-  watch(options?: Decoded<WatchOptions>): Watch<Value>
+  watch(options?: Omit<WatchOptions, 'valueEncoding'>): Watch<Value>
   /** Whether the key has a value. */
   has(key: Key, options?: ReadOptions): Promise<boolean>
   /** Milliseconds until the value expires, like `client.ttl`. */
@@ -75,7 +82,7 @@ export interface TypedClient<Value, Input = Value> {
   /** Deletes every key that begins with this client's prefix. */
   deleteAll(options?: DeletePrefixOptions): Promise<DeletionReport>
   /** With `keyEncoding: 'buffer'`, the keys are Buffers. */
-  keys(options: ScanOptions & AsBuffers): AsyncGenerator<Buffer, void>
+  keys(options: ScanOptions & { readonly keyEncoding: 'buffer' }): AsyncGenerator<Buffer, void>
   /** Iterates over the keys like `client.keys`, and returns them without the prefix. */
   keys(options?: ScanOptions): AsyncGenerator<string, void>
   /** Returns a client for a longer prefix, with the same type and schema. */

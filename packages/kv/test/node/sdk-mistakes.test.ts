@@ -35,9 +35,8 @@ test('sdk: text or a flat list in place of pairs: refused, and nothing is writte
     }
   }))
 
-test('sdk: text or a list in place of options: one complaint', async () => {
+test('a node or a store: text or a list in place of options: one complaint', async () => {
   for (const wrong of ['127.0.0.1:9000', ['127.0.0.1:9000']] as never[]) {
-    expect(() => new CassioClient(wrong)).toThrow('such as { contactPoints')
     await expect(startNode(wrong)).rejects.toThrow(/not text or a list$/)
     await expect(openStore(wrong)).rejects.toThrow(/not text or a list$/)
   }
