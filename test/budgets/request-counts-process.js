@@ -22,7 +22,7 @@ const REQUESTS = 3 * IN_FLIGHT
 /** Background work falls into some rounds, so the median counts. */
 const ROUNDS = 3
 /** All of CQL, but for the loaders that a node begins with. */
-const CQL_MODULE = /\/(packages\/cql|protocols\/cql|services\/tables)\/(?!\w+-loader\.js)/
+const CQL_MODULE = /\/packages\/(cql\/|tables\/dist\/(?!index\.js|lazy\.js|layers\/|.*-loader\.js))/
 const VALUE = 'v'.repeat(100)
 
 const WORKS = {
@@ -83,7 +83,7 @@ function isOfNode() {
   const files = new Error().stack
   Error.prepareStackTrace = prepareStackTrace
   const maker = files.find((file) => file.includes('/packages/'))
-  return /\/packages\/(server|storage)\//.test(maker ?? '')
+  return /\/packages\/(kv|redis|tables|server|storage)\//.test(maker ?? '')
 }
 
 async function main() {
