@@ -159,7 +159,7 @@ describe('members by datacenter', () => {
       await cluster.advance(5_000)
       const problems = cluster.node(0).reports.status().problems!
       const optionFor = (node: string) =>
-        /--\w+/.exec(problems.find((each) => each.node === node)!.advice)![0]
+        /--(?:recover|replace|lost)/.exec(problems.find((each) => each.node === node)!.advice)![0]
       expect(['', ...cluster.contactPoints.slice(1)].map(optionFor)).toEqual([
         '--recover',
         '--replace',

@@ -71,6 +71,9 @@ function withMove(isMissedByAll: boolean, body: (move: Move) => Promise<void>): 
         ? [...held.keys()].some(({ view }) => view === viewOf(index))
         : !viewOf(index).rowOf(partition).holders.includes(viewOf(LEAVER).ownIndex)
     await cluster.simulation.runUntil(() => nodes.every(hasEnded), 60_000)
+    // A node may have skipped the last map before the end, and the mock lets it fetch no other.
+    const [last] = late.map((index) => viewOf(index).map).sort((a, b) => b.epoch - a.epoch)
+    for (const each of held.keys()) if (each.epoch < last.epoch) onMap.call(each, last)
     const cells = new PartitionCells(partition, PARTITION_BITS)
     await body({ cluster, key, cells, behind, ahead: [stayer, joiner], catchUp })
   })
