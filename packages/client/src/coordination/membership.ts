@@ -126,6 +126,7 @@ export class LineMembership implements Held, Holding {
   private beatAtMs = 0
   private joins = 0
   private isJoining = false
+  private lastJoin: Promise<void> | undefined
   /** Whether the member is admitted, and writes heartbeats by timer. */
   private isHolding = false
   private timer: Timer | undefined
@@ -294,8 +295,11 @@ export class LineMembership implements Held, Holding {
     // The entry is gone if other members removed it while this one was paused or cut off.
     if (this.fence === 0n || (this.own === undefined && !this.wasAdmitted(isAdmitted))) {
       await prepare?.()
+      const jumping = this.ports.session.ports.skips?.jumping()
+      if (jumping !== undefined) await jumping
       this.wait.check()
-      await this.join(own)
+      this.lastJoin = this.join(own)
+      await this.lastJoin
     }
     await step?.(this.line)
     if (!this.wasAdmitted(isAdmitted)) return undefined
@@ -365,6 +369,7 @@ export class LineMembership implements Held, Holding {
    */
   private async outlast(ms: number): Promise<() => Promise<unknown>> {
     const { id, ttlMs } = this
+    await this.lastJoin?.catch(() => {})
     await this.line.read()
     await this.line.change((line) => line && updateLineEntry(line, id, { ttlMs: ttlMs + ms }))
     return () =>

@@ -65,6 +65,8 @@ export interface Ports {
 export interface TimeSkips {
   /** A wall time in the middle of the last skip; 0 before the first. */
   lastMs(): number
+  /** While the clocks are being moved, returns a promise of the end of that step. */
+  jumping(): Promise<unknown> | undefined
   /**
    * Awaits `prepare` before each skip, and the function that it returns afterwards.
    * @returns a function that removes the listener.

@@ -17,19 +17,24 @@ type Listener = Parameters<TimeSkips['listen']>[0]
  * 1. Live members of locks extend their entries by the length of the jump.
  * 2. The clocks jump.
  * 3. The members undo step 1, and live holders of leases send a heartbeat.
- * 4. The rest of the time is simulated. Leases without that heartbeat end in it.
+ * 4. Holders of leases that were being taken during the jump send a heartbeat too.
+ * 5. The rest of the time is simulated. Leases without that heartbeat end in it.
+ *
+ * New members of locks join only after step 3, which would remove their entries as dead.
  *
  * Rejected: a jump of the monotonic clocks. Every timeout would fire, and every holder would lose.
  */
 export class Skipper {
   private readonly listeners = new Map<Listener, SimProcess['life']>()
   private lastMs = 0
+  private jumping: Promise<unknown> | undefined
 
   constructor(private readonly simulation: Simulation) {}
 
   portOf({ life }: SimProcess): TimeSkips {
     return {
       lastMs: () => this.lastMs,
+      jumping: () => this.jumping,
       listen: (listener) => {
         this.listeners.set(listener, life)
         return () => this.listeners.delete(listener)
@@ -47,15 +52,34 @@ export class Skipper {
     const endMs = simulation.nowMs + ms - jumpMs
     const awaitClients = (work: Promise<unknown>[]) =>
       Promise.race([Promise.allSettled(work), simulation.sleep(CLIENTS_MS_MAX)])
-    await simulation.run(async () => {
-      const live = [...this.listeners].filter(([, life]) => life.alive && !life.paused)
-      const prepared = live.map(([prepare]) => prepare(jumpMs))
+    const prepare = (spanMs: number, listeners: Listener[]) => listeners.map((each) => each(spanMs))
+    const finish = (prepared: ReturnType<Listener>[]) =>
+      awaitClients(prepared.map((each) => each.then((end) => end())))
+    /** Steps 1 to 3. Returns the time by which calls that were in flight have been answered. */
+    const jump = async (listeners: Listener[]) => {
+      const prepared = prepare(jumpMs, listeners)
       await awaitClients(prepared)
       simulation.jump(jumpMs)
+      const answeredMs = simulation.nowMs + CLIENTS_MS_MAX
+      await finish(prepared)
+      this.jumping = undefined
+      return answeredMs
+    }
+    await simulation.run(async () => {
+      const early = new Set(this.liveListeners())
+      const jumping = jump([...early])
+      this.jumping = jumping
+      const answeredMs = await jumping
       const middleMs = simulation.wallMs - jumpMs / 2
-      await awaitClients(prepared.map((each) => each.then((finish) => finish())))
+      await simulation.sleep(Math.max(0, answeredMs - simulation.nowMs))
+      const late = this.liveListeners().filter((each) => !early.has(each))
+      await finish(prepare(0, late))
       this.lastMs = middleMs
       await simulation.sleep(endMs - simulation.nowMs)
     })
+  }
+
+  private liveListeners(): Listener[] {
+    return [...this.listeners].flatMap(([each, life]) => (life.alive && !life.paused ? [each] : []))
   }
 }

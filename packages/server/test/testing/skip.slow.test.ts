@@ -1,3 +1,4 @@
+import { sleep } from '@cassiopeia/env'
 import { connectClient, withCluster } from '../../../kv/test/node/support'
 import type { SimulatedCluster } from '../../src'
 
@@ -70,6 +71,8 @@ describe.each([
       await cluster.run(async () => {
         const keys = ['live/1000', `live/${longMs}`, 'dead/key']
         expect(await Promise.all(keys.map((key) => live.has(key)))).toEqual([true, true, false])
+        const leases = (await live.leases()).map(({ name }) => name)
+        expect(leases.sort()).toEqual(['live1000', `live${longMs}`].sort())
         const locks = ['kept1000', `kept${longMs}`, 'free', 'awaited']
         const leaders = await Promise.all(locks.map((key) => live.coordination.leader(key)))
         expect(leaders).toEqual(['live', 'live', undefined, 'live'])
@@ -79,6 +82,29 @@ describe.each([
     })
   })
 })
+
+test('skip: locks and leases requested during the jump: kept', () =>
+  withCluster({ nodes: 3, seed: 1 }, async (cluster) => {
+    const client = await connectClient(cluster)
+    const onLost = jest.fn()
+    const request = (name: string) =>
+      Promise.all([
+        client.coordination.lead(name, 'live', { onLost, waitMs: 0 }),
+        client.lease(name, { ttlMs: HOUR_MS, onLost }),
+      ])
+    const { timers } = cluster.clientPorts()
+    const delays = [0, 1, 2, 3, 5, 8, 12, 20, 50]
+    const requests = delays.map((ms) => sleep(timers, ms).then(() => request(`${ms}`)))
+    await cluster.advance(1)
+    await cluster.skip(DAY_MS)
+    await cluster.run(async () => {
+      await Promise.all(requests)
+      for (const ms of delays) expect(await client.coordination.leader(`${ms}`)).toBe('live')
+      expect(await client.leases()).toHaveLength(delays.length)
+      expect(onLost.mock.calls).toEqual([])
+      await client.disconnect()
+    })
+  }))
 
 test('skip: dead members are removed automatically: live ones stay', async () => {
   await withCluster({ nodes: 4, seed: 1 }, async (cluster) => {
