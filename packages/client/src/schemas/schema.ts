@@ -1,6 +1,6 @@
 // biome-ignore lint/style/noRestrictedImports: this function is pure.
 import { isDeepStrictEqual } from 'node:util'
-import { CassioError } from '@cassiopeia/protocol'
+import { CassioError, decodeValue, encodeValue } from '@cassiopeia/protocol'
 import type { Key } from '../keys/keys'
 
 /** A schema of any library that follows Standard Schema 1, such as zod, valibot or ArkType. */
@@ -61,36 +61,85 @@ export class ValueChecker {
   }
 
   /**
-   * Returns what to store, so that `read` gives the schema's output for `given`. That is the output
-   * itself, which keeps generated defaults and lacks stripped fields. But if a read would refuse the
-   * output or transform it again, it is `given`.
-   * @throws CassioError CASSIO_INVALID.
+   * Returns what to store, so that `read` gives the schema's output for `given`. The first choice is
+   * the output itself, which keeps generated defaults and lacks stripped fields. If a read would
+   * refuse or change it, as after a transform, the choices are the output's fields with the given
+   * values, and then `given`.
+   * @throws CassioError CASSIO_INVALID, also if no read could accept the value.
    */
   write(key: Key, given: unknown): Soon<unknown> {
     return andThen(this.parse(key, given, 'the new value'), (output) => {
-      if (isDeepStrictEqual(output, given)) return output
-      const choose = (again: SchemaResult<unknown>) =>
-        !again.issues && isDeepStrictEqual(again.value, output) ? output : given
-      // A transform may throw at its own output.
-      try {
-        const again = this.schema['~standard'].validate(output)
-        return isPending(again) ? again.then(choose, () => given) : choose(again)
-      } catch {
+      if (isDeepStrictEqual(output, given) && isDeepStrictEqual(asStored(given), given))
         return given
-      }
+      const choose = (choice: unknown, otherwise: () => Soon<unknown>) =>
+        andThen(this.readsAs(choice, output), (fits) => (fits ? choice : otherwise()))
+      const asGiven = () =>
+        andThen(this.parse(key, asStored(given), 'once stored, the new value'), () => given)
+      return choose(output, () => choose(withGivenValues(output, given), asGiven))
     })
   }
 
+  /** Whether a read would return `output` if `value` were stored. */
+  private readsAs(value: unknown, output: unknown): Soon<boolean> {
+    const compare = (again: SchemaResult<unknown>) =>
+      !again.issues && isDeepStrictEqual(asStored(again.value), asStored(output))
+    // A transform may throw at its own output, or return what cannot be stored.
+    return attempt(
+      () => andThen(this.schema['~standard'].validate(asStored(value)), compare),
+      () => false,
+    )
+  }
+
   private parse(key: Key, value: unknown, what: string): Soon<unknown> {
-    return andThen(this.schema['~standard'].validate(value), (verdict: SchemaResult<unknown>) => {
-      if (!verdict.issues) return verdict.value
+    const refuse = (reason: string, cause: unknown): never => {
       const name = JSON.stringify([this.prefix, key].map((part) => Buffer.from(part)).join(''))
-      const issues = verdict.issues.slice(0, ISSUES_SHOWN_MAX).map(describeIssue).join('; ')
-      const message = `${what} of ${name} does not fit the schema: ${issues}`
+      const message = `${what} of ${name} does not fit the schema: ${reason}`
       const advice = 'Correct the value, or change the schema so that it accepts the value.'
-      throw new CassioError('CASSIO_INVALID', message, { advice }, { cause: verdict.issues })
+      throw new CassioError('CASSIO_INVALID', message, { advice }, { cause })
+    }
+    const verdict = attempt<SchemaResult<unknown>>(
+      () => this.schema['~standard'].validate(value),
+      (error) => {
+        // An async check may have called the cluster, and that failure says nothing of the value.
+        if (error instanceof CassioError) throw error
+        return refuse(`it threw ${error}`, error)
+      },
+    )
+    return andThen(verdict, (result: SchemaResult<unknown>) => {
+      if (!result.issues) return result.value
+      const shown = result.issues.slice(0, ISSUES_SHOWN_MAX)
+      return refuse(shown.map(describeIssue).join('; '), result.issues)
     })
   }
+}
+
+/** Like try and catch, for work that may be async. */
+function attempt<Value>(work: () => Soon<Value>, onError: (error: unknown) => Value): Soon<Value> {
+  try {
+    const result = work()
+    return isPending(result) ? Promise.resolve<Value>(result).catch(onError) : result
+  } catch (error) {
+    return onError(error)
+  }
+}
+
+/** Returns `value` as a read would decode it. An instance of a class becomes a plain object. */
+function asStored(value: unknown): unknown {
+  const { kind, bytes } = encodeValue(value)
+  return decodeValue(kind, bytes)
+}
+
+/** Returns the fields of `output` at every depth, with the values of `given` where it has them. */
+function withGivenValues(output: unknown, given: unknown): unknown {
+  if (given === undefined) return output
+  if (Array.isArray(output) && Array.isArray(given)) {
+    return given.map((item, i) => withGivenValues(output[i], item))
+  }
+  const isRecord = (value: unknown): value is Record<string, unknown> =>
+    Object.prototype.toString.call(value) === '[object Object]'
+  if (!isRecord(output) || !isRecord(given)) return given
+  const names = Object.keys(output)
+  return Object.fromEntries(names.map((name) => [name, withGivenValues(output[name], given[name])]))
 }
 
 function describeIssue({ message, path = [] }: SchemaIssue): string {

@@ -146,3 +146,51 @@ test('schemas: types: a type alone binds the calls, and untyped uses compile as 
     expect(() => client.withPrefix('e:', schemaOf() as never)).toThrow('{ schema }')
     expect(() => client.withPrefix('e:', { schema: {} as never })).toThrow('Standard Schema')
   }))
+
+/** A schema whose output is what `parse` returns. It refuses a value if that is undefined. */
+function parsing<Input>(parse: (value: Input) => unknown, isAsync: boolean) {
+  const check = (given: unknown) => {
+    const value = parse(given as Input)
+    return value === undefined ? { issues: [{ message: 'refused' }] } : { value }
+  }
+  const validate = isAsync ? async (given: unknown) => check(given) : check
+  const schema: StandardSchema = { '~standard': { version: 1, vendor: 'test', validate } }
+  return { schema }
+}
+
+describe.each([false, true])('schemas: async %s', (isAsync) => {
+  test('a generated default beside a transform: it is stored, and stripped fields are not', () =>
+    cluster.run(async () => {
+      let ids = 0
+      type Post = { id?: number; tags: string }
+      const parse = (all: Post[]) =>
+        all.map(({ id = ++ids, tags }) => ({ id, tags: tags.split(',') }))
+      const posts = client.withPrefix('f:', parsing(parse, isAsync))
+      await posts.set('k', [{ tags: 'a,b', password: 'x' }])
+      expect(await client.get('f:k')).toEqual([{ id: 1, tags: 'a,b' }])
+      expect(await posts.get('k')).toEqual([{ id: 1, tags: ['a', 'b'] }])
+    }))
+
+  test('an instance of a class: what is written can be read', () =>
+    cluster.run(async () => {
+      class Money {
+        constructor(readonly cents: number) {}
+      }
+      const parse = (value: unknown) => {
+        if (typeof value === 'number') return new Money(value)
+        return value instanceof Money ? value : undefined
+      }
+      const prices = client.withPrefix('g:', parsing(parse, isAsync))
+      await prices.set('k', 3)
+      await expect(prices.set('k', new Money(4))).rejects.toThrow('once stored')
+      expect(await prices.get('k')).toStrictEqual(new Money(3))
+    }))
+
+  test('a transform throws at a stored value: the error names the key', () =>
+    cluster.run(async () => {
+      await client.set('h:k', '{')
+      await expect(client.withPrefix('h:', parsing(JSON.parse, isAsync)).get('k')).rejects.toThrow(
+        '"h:k" does not fit the schema: it threw SyntaxError',
+      )
+    }))
+})
