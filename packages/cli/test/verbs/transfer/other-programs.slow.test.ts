@@ -163,3 +163,9 @@ test('import of keys: too many elements: refused before the rest is parsed', asy
   const cell = `id,v\na,"${list.slice(-2_100_000)}"`
   expect(await load('keys', cell, '--value', 'v', '--as', 'json')).toMatch(refusal)
 })
+
+test('import of keys: --dry-run: lists keys and values that are too large', async () => {
+  const text = `id,v\n${'k'.repeat(65_535)},1\na,1\nb,${'é'.repeat(8 * 1024 * 1024 + 1)}\n`
+  const printed = await load('keys', text, '--value', 'v', '--dry-run')
+  expect(printed).toMatch(/2 rows cannot.*\n +line 2.*the key has more.*\n +line 4.*the value has/)
+})
