@@ -10,6 +10,7 @@ import {
   type MembersAnswer,
   type NodeStatus,
   parseSelector,
+  wrongOptions,
 } from '@cassiopeia/protocol'
 import { ClientAccess } from './admin/access'
 import type { LogLevelOptions, ProfileOptions } from './admin/diagnostics'
@@ -90,8 +91,12 @@ export class CassioClient extends KeyValueClient {
   /** Makes a client that shares the connections of another client. @internal */
   constructor(core: ClientCore)
   constructor(given: string | ClientOptions | ClientCore = {}, options?: ClientOptions) {
-    const source =
-      typeof given === 'string' ? loadConnectionOptions().optionsOfString(given, options) : given
+    const isUrl = typeof given === 'string' || given instanceof URL
+    // An unset variable in the place of the string must not lead to the default address.
+    if (!isUrl && typeof options === 'object') {
+      throw wrongOptions('client', ['the connection string before the options is missing'])
+    }
+    const source = isUrl ? loadConnectionOptions().optionsOfString(`${given}`, options) : given
     const core = source instanceof ClientCore ? source : ClientCore.create(source)
     super(core)
     const { root } = core

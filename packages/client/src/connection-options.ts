@@ -22,7 +22,7 @@ const TLS_MODES = Object.freeze({
 /** @throws CassioError CASSIO_CONFIG. */
 export function optionsOfString(text: string, given: ClientOptions = {}): ClientOptions {
   const variables = parseConnectionString(text, 'the connection string')
-  return merge(optionsOf(variables, variables), given)
+  return merge(optionsOf(variables, variables, given), given)
 }
 
 /** @throws CassioError CASSIO_CONFIG. */
@@ -32,31 +32,32 @@ export function optionsOfEnvironment(environment: Variables, given: ClientOption
     throw configError('set CASSIO_URL, such as cassio://127.0.0.1:9000, or CASSIO_CONTACT')
   }
   const filled = Object.entries(environment).filter(([, value]) => value !== '')
-  return merge(optionsOf({ ...Object.fromEntries(filled), ...ofUrl }, ofUrl ?? {}), given)
+  return merge(optionsOf({ ...Object.fromEntries(filled), ...ofUrl }, ofUrl ?? {}, given), given)
 }
 
-/** The program's own options win. Its own login replaces the other login as a whole. */
+/** The program's own options win. The fields of `tls` are merged one by one. */
 function merge(found: ClientOptions, given: ClientOptions): ClientOptions {
-  const { secret, user, password, token, ...rest } = found
-  const hasLogin = (given.secret ?? given.user ?? given.token) !== undefined
   const defined = Object.entries(given).filter(([, value]) => value !== undefined)
-  const tls = typeof found.tls === 'object' && typeof given.tls === 'object'
-  return {
-    ...(hasLogin ? rest : found),
-    ...Object.fromEntries(defined),
-    ...(tls && { tls: { ...found.tls, ...given.tls } }),
-    ...(given.tls === true && { tls: found.tls || true }),
-  }
+  return { ...found, ...Object.fromEntries(defined), tls: mergeTls(found.tls, given.tls) }
 }
 
-function optionsOf(variables: Variables, ofUrl: Variables): ClientOptions {
+function mergeTls(found: ClientOptions['tls'], given: ClientOptions['tls']): ClientOptions['tls'] {
+  if (given === true) return found || true
+  if (!given || !found || found === true) return given ?? found
+  const read = (tls: typeof given) => (typeof tls === 'function' ? tls() : tls)
+  if (typeof found !== 'function' && typeof given !== 'function') return { ...found, ...given }
+  return async () => ({ ...(await read(found)), ...(await read(given)) })
+}
+
+function optionsOf(variables: Variables, ofUrl: Variables, given: ClientOptions): ClientOptions {
   const { CASSIO_TLS: mode = 'auto', CASSIO_TIMEOUT_MS: timeoutMs } = variables
   if (!Object.hasOwn(TLS_MODES, mode)) {
     throw configError(`CASSIO_TLS must be one of ${Object.keys(TLS_MODES).join(', ')}`)
   }
-  const login = loginOf(variables)
+  // The program's own login replaces the other login as a whole.
+  const login = (given.secret ?? given.user ?? given.token) === undefined ? loginOf(variables) : {}
   // In a node's container, the variables beside the secret name the node's own certificate.
-  const tls = tlsOf(login.secret === undefined ? variables : ofUrl)
+  const tls = tlsOf((given.secret ?? login.secret) === undefined ? variables : ofUrl)
   return {
     contactPoints: variables.CASSIO_CONTACT?.split(','),
     keyspace: variables.CASSIO_KEYSPACE,

@@ -3,7 +3,8 @@ import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { CassioClient } from '@cassiopeia/client'
+import { CassioClient, type ClientOptions } from '@cassiopeia/client'
+import type { Variables } from '@cassiopeia/protocol'
 import { startCluster } from '@cassiopeia/server'
 import { main } from '../../src/main'
 import { fakeIo } from '../fake-io'
@@ -44,8 +45,9 @@ async function command(args: string[], variables: Record<string, string> = {}): 
   return io.out() + io.err()
 }
 
-async function read(variables: Record<string, string>): Promise<unknown> {
-  const client = CassioClient.fromEnv({ timeoutMs: 60_000, connectTimeoutMs: 60_000 }, variables)
+async function read(variables: Variables, own: ClientOptions = {}): Promise<unknown> {
+  const options = { timeoutMs: 60_000, connectTimeoutMs: 60_000, ...own }
+  const client = CassioClient.fromEnv(options, variables)
   try {
     await client.connect()
     return await client.get('k').catch((error) => error.code)
@@ -88,6 +90,25 @@ test('url: mistakes: a clear message without the password', async () => {
     expect(await command([url, ...json])).toContain('unknown command')
     expect(await command(['get', 'k', '--contact', `${url}x`, ...json])).toContain('address 1')
   }
+})
+
+test('url: a URL object works, and an unset string is refused', async () => {
+  const url = new URL(`cassio://default:${encodeURIComponent(PASSWORD)}@${host}/shop`)
+  expect(() => new CassioClient(undefined as never, {})).toThrow('string before the options')
+  const client = new CassioClient(url as never, { timeoutMs: 60_000, connectTimeoutMs: 60_000 })
+  await client.connect()
+  expect(await client.get('k')).toBe('shop')
+  await client.disconnect()
+})
+
+test("url: the program's own login or TLS function: the named CA still counts", async () => {
+  const ann = { user: 'ann', password: PASSWORD }
+  for (const secret of [{ CASSIO_SECRET: PASSWORD }, { CASSIO_SECRET_FILE: `${folder}/none` }]) {
+    expect(await read({ CASSIO_URL: host, CASSIO_TLS_CA: caFile, ...secret }, ann)).toBe('plain')
+  }
+  expect(await read({ CASSIO_URL: urlOf('ann', `?ca=${caFile}`) }, { tls: () => ({}) })).toBe(
+    'plain',
+  )
 })
 
 const onLinux = process.platform === 'linux' ? test : test.skip

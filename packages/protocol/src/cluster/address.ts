@@ -9,8 +9,8 @@ export function parseAddress(text: string): HostPort {
   const match = /^(?:\[([0-9a-fA-F:.]+(?:%[\w.-]+)?)\]|([^\s:[\]]+)):(\d{1,5})$/.exec(text.trim())
   const port = Number(match?.[3])
   if (match === null || port > 65_535) {
-    // A URL may have a password before its host, or in its query.
-    const shown = text.replace(/^.*@/s, '***@').replace(/\?.+/s, '?***')
+    // A URL may have a password before its host, or in a parameter.
+    const shown = text.replace(/^.*@/s, '***@').replace(/([?=]).+/s, '$1***')
     throw new RangeError(
       `not an address: ${JSON.stringify(shown)}; expected HOST:PORT, such as 127.0.0.1:9000`,
     )

@@ -36,6 +36,7 @@ test.each([
   ['cassio://ann:@a', 'the password is empty'],
   ['cassio://a?password=hunter', 'there are consistency'],
   ['cassio://ann:hunter@a?ca=/@b/c', 'as %40'],
+  ['a:1,password=hunter', 'not an address'],
   ['cassio://a/b/c', 'one keyspace'],
   ['cassio://a/b # hunter', 'remove the comment'],
   ['cassio://a?ca=1&ca=2', 'ca is given twice'],
