@@ -269,7 +269,8 @@ export class GossipService {
       this.peerReadiness.onReport(nodeId, heartbeat === undefined ? listed : usesSeat(heartbeat))
     }
     if (core.stateOf(nodeId)?.generation !== before) this.clearSuspicion(nodeId)
-    if (peer?.isUsable === true && leaving === true) peer.isLeaving = true
+    // A goodbye may arrive after the peer has restarted, so each heartbeat sets the flag anew.
+    if (peer?.isUsable === true && typeof epoch === 'number') peer.isLeaving = leaving === true
     this.namedNode.onReport(nodeId, named)
     if (peer?.open === true && answer !== undefined)
       peer.link!.sendPacked(MessageType.GOSSIP, answer)
