@@ -121,7 +121,7 @@ const GRANT_NAMES: ReadonlySet<string> = new Set(['kind', 'prefix', 'keyspace'])
  * other changes the cluster may be unable to tell: CASSIO_STALE_MAP with `applied: 'unknown'`.
  *
  * Calls need the permission 'users', unless a method names another. They fail with CASSIO_FORBIDDEN
- * without it, CASSIO_REFUSED for an unknown user, and CASSIO_INVALID on an older node.
+ * without it, and with CASSIO_REFUSED for an unknown user.
  *
  * The cluster must have a secret.
  */

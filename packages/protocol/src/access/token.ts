@@ -65,7 +65,7 @@ export interface TokenLimits {
   readonly readOnly?: boolean | undefined
   /** Only keys and channels with this prefix; no files, metrics or administration. */
   readonly prefix?: string | Uint8Array | undefined
-  /** Only keys of the keyspace with this name, and channels. Nodes of 0.3.0 refuse such a token. */
+  /** Only keys of the keyspace with this name, and channels. */
   readonly keyspace?: string | undefined
   /** Milliseconds since the Unix epoch, judged by the clocks of the nodes. */
   readonly expiresAtMs?: number | undefined
