@@ -16,12 +16,22 @@ export interface StandardSchema<Input = unknown, Output = Input> {
 
 /** What a schema answers: the value, or why it is refused. */
 export type SchemaResult<Output> =
-  | { readonly value: Output; readonly issues?: undefined }
-  | { readonly issues: readonly SchemaIssue[] }
+  | {
+      /** The accepted value, with defaults and transforms applied. */
+      readonly value: Output
+      /** Absent on success. */
+      readonly issues?: undefined
+    }
+  | {
+      /** The reasons for the refusal. */
+      readonly issues: readonly SchemaIssue[]
+    }
 
 /** One reason for which a schema refuses a value. */
 export interface SchemaIssue {
+  /** What is wrong. */
   readonly message: string
+  /** The fields that lead to the wrong part of the value. */
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined
 }
 

@@ -128,7 +128,7 @@ describe('http: permissions', () => {
     await withUsers({ other: [] }, async (send, cluster) => {
       const untilMs = cluster.machine(0).ports.clock.wallMs() + 3_600_000
       const isNew = (name: string) =>
-        /users|tokens|refusals|cql|rows$|^(?!GET).*(repair|keyspaces)/.test(name)
+        /users|tokens|refusals|cql|rows$|^(?!GET).*(members|repair|keyspaces)/.test(name)
       const writer = await sweep(send, bearer(makeToken(SECRET, 'write', untilMs)))
       expect(namesWith(writer, 403)).toEqual(NAMES.filter(isNew))
       const reader = await sweep(send, bearer(makeToken(SECRET, 'read', untilMs)))
