@@ -9,12 +9,12 @@ import {
 } from '@cassiopeia/protocol'
 import type { Node, SimulatedCluster } from '@cassiopeia/server'
 import { crowdedRack } from '../../../packages/kv/test/cluster/members/rack-check'
+import { insideOf } from '../../inside'
 import { nodeName } from '../faults'
 import { storeOf } from '../node-gauges'
 
 /** As far as the rig looks into a node. */
 interface NodeInside {
-  onView(view: { readonly map: ClusterMap }): void
   readonly membership: {
     readonly view: ClusterView | undefined
     readonly changes: {
@@ -43,23 +43,23 @@ interface Authority {
   readonly isChangingVoters: boolean
 }
 
-function insideOf(node: Node): NodeInside {
-  return node as unknown as NodeInside
+function partsOf(node: Node): NodeInside {
+  return insideOf(node) as unknown as NodeInside
 }
 
 export function viewOf(node: Node): ClusterView | undefined {
-  return insideOf(node).membership.view
+  return partsOf(node).membership.view
 }
 
 /** A node's part in deciding on changes of the map. */
 export function authorityOf(node: Node): Authority {
-  return insideOf(node).membership.changes.authority
+  return partsOf(node).membership.changes.authority
 }
 
 /** What a node has yet to do for rows that move, in words. */
 export function workOf(node: Node): string {
   const counts = new Map<string, number>()
-  for (const { work } of insideOf(node).mover.rows.tasks.values()) {
+  for (const { work } of partsOf(node).mover.rows.tasks.values()) {
     counts.set(work, (counts.get(work) ?? 0) + 1)
   }
   return [...counts].map(([work, count]) => ` ${work} ${count}`).join('')
@@ -106,13 +106,12 @@ export class MapWatch {
   /** A node has come to life. */
   adopt(index: number): void {
     const node = this.cluster.node(index)
-    const inside = insideOf(node)
-    const { onView } = inside
-    inside.onView = (view) => {
+    const { onView } = node
+    node.onView = (view) => {
       this.see(index, node.nodeId, view.map)
       onView.call(node, view)
     }
-    const { changes } = inside.membership
+    const { changes } = partsOf(node).membership
     const { onDecided } = changes
     changes.onDecided = (decided, change) => {
       this.checkRacks(decided)

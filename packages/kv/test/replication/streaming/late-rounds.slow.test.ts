@@ -133,7 +133,8 @@ deepTest('half removed: they still serve a member with an old map: its round is 
     })
     // The removed nodes go on as if they had not learned of their removal.
     for (const node of REMOVED) {
-      jest.spyOn((cluster.node(node) as Internal).membership.owner, 'onFatal').mockReturnValue(null)
+      const { membership: removed } = insideOf(cluster.node(node)) as Internal
+      jest.spyOn(removed.owner, 'onFatal').mockReturnValue(null)
     }
     cluster.members.change(removalOf(cluster)).catch(() => {})
     await cluster.advance(1_500)
