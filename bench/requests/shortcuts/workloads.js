@@ -203,13 +203,13 @@ const raiseHot = (client, _, caller) =>
   })
 
 /** Each round adds a node, which gets a replica of every key. */
-const moving = {
-  what: 'keys of 1 KiB that move to a new node',
+const moving = (factor) => ({
+  what: `${30 * factor} MB to a new node`,
   nodes: 1,
   roundsMax: 2,
   async prepare(side) {
     const client = await side.sdk()
-    await stored(undefined, KIB)(client, side)
+    await stored(side.keys * factor, KIB)(client, side)
     return async () => {
       const address = await side.cluster.join(side.flags)
       const wish = { add: [address], replicationFactor: side.cluster.nodes.size }
@@ -220,7 +220,7 @@ const moving = {
       return { done: side.keys, failed: 0 }
     }
   },
-}
+})
 
 const WORKLOADS = {
   'coordinator.single-replica': pipelined('SET', 100, 16),
@@ -350,7 +350,8 @@ const WORKLOADS = {
     { nodes: 3, callers: 1, flags: ['--feature-level-max', '1'], fill: stored(undefined, 3 * KIB) },
     (client) => client.repair(),
   ),
-  'moves.copy': moving,
+  'moves.copy': moving(1),
+  'moves.ingest': moving(10),
   'client.replica-routing': bySdk(
     'get with one replica of each key',
     { nodes: 3, callers: 256, flags: ['--rf', '1'], fill: stored(1_000, 100) },

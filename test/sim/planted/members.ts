@@ -15,6 +15,7 @@ import { LocalRepairPeer } from '../../../packages/kv/src/replication/repair/loc
 import { RepairSession } from '../../../packages/kv/src/replication/repair/repair-session'
 import { RepairState } from '../../../packages/kv/src/replication/repair/repair-state'
 import { LocalReplica } from '../../../packages/kv/src/replication/replica/local-replica'
+import { StagedCopy } from '../../../packages/kv/src/replication/streaming/staged-copy'
 import { ReplicaQuorum, type RowQuorum } from '../../../packages/protocol/src'
 import { StoreEngine } from '../../../packages/storage/src/engine/store-engine'
 import type { Plan } from '../plan'
@@ -143,6 +144,14 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
             this.shared.view = view
           },
       ),
+  },
+  {
+    // Random runs have few proven cells, and the comparison after the copy finds all others.
+    rig: 'tests',
+    name: 'a newcomer discards its staged cells',
+    suites: ['packages/kv/test/replication/streaming/staged-copy'],
+    tests: 'a large copy',
+    plant: () => replace(StagedCopy, 'write', () => async () => {}),
   },
   {
     rig: 'tests',

@@ -11,6 +11,8 @@ import { JobOutput } from '../jobs/job-output'
 import type { StoreIngestion } from '../store'
 import { type TableInfo, TableKind } from '../table/table-info'
 import type { TableWriter } from '../table/writer/table-writer'
+import type { IngestedRuns } from './compact/ingested-runs'
+import { compressionOf } from './compact/job-tables'
 import type { EngineParts } from './engine-parts'
 import { asStorageError, closed, diskFull } from './store-errors'
 import { tableFormatOf } from './table-format'
@@ -18,8 +20,9 @@ import type { Committer } from './write/committer'
 
 export interface IngestionParts extends EngineParts {
   readonly committer: Pick<Committer, 'between'>
+  readonly runs: Pick<IngestedRuns, 'add'>
   /** Called synchronously when reads begin to use the tables. */
-  readonly onVisible: (infos: readonly TableInfo[]) => void
+  readonly onVisible: (infos: readonly TableInfo[], partitions: ReadonlySet<Partition>) => void
   readonly onEnded: () => void
 }
 
@@ -28,14 +31,15 @@ export interface IngestionParts extends EngineParts {
  *
  * 1. Write the cells to tables that the manifest does not list. Reads do not see these tables, and
  *    the store removes them after a crash.
- * 2. Add the tables to the manifest as one run, between two batches of writes. So a backup's hold
- *    delays this step like a write, and `settled` waits for it, as drops and new proofs require.
+ * 2. Add the tables to the manifest (`IngestedRuns`), between two batches of writes. So a backup's
+ *    hold delays this step like a write, and `settled` waits for it, as drops and proofs require.
  *
  * @see Pebble's `DB.Ingest`. Here stamps order the versions, so no memtable needs a flush.
  */
 export class Ingestion implements StoreIngestion {
   /** The durable tables that the manifest does not list yet. */
   private infos: TableInfo[] = []
+  private readonly partitions = new Set<Partition>()
   private output: JobOutput | undefined
   private writer: TableWriter | undefined
   private lastStep: Promise<unknown> = Promise.resolve()
@@ -46,8 +50,9 @@ export class Ingestion implements StoreIngestion {
     private readonly partition: Partition,
   ) {}
 
-  add(cells: readonly Buffer[]): Promise<void> {
+  add(cells: readonly Buffer[], partition: Partition = this.partition): Promise<void> {
     const { space, settings } = this.parts
+    this.partitions.add(partition)
     return this.step(async () => {
       for (const cell of cells) {
         const isLive = cellFault(cell, 0, cell.length) === undefined && !isTombstone(cell, 0)
@@ -56,7 +61,7 @@ export class Ingestion implements StoreIngestion {
         space.spend(cell.length)
         this.writer ??= await this.beginTable()
         const hash = keyHash(cell, CELL_HEADER_BYTES, CELL_HEADER_BYTES + cellKeyLength(cell, 0))
-        this.writer.add(this.partition, hash, cell, 0, cell.length)
+        this.writer.add(partition, hash, cell, 0, cell.length)
         if (this.writer.bytes >= settings.memtableBytes) await this.finishTable()
         else if (this.writer.wantsDrain) await this.writer.drain()
       }
@@ -64,17 +69,12 @@ export class Ingestion implements StoreIngestion {
   }
 
   commit(check: () => void): Promise<void> {
-    const { committer, tables, onVisible } = this.parts
+    const { committer, runs, onVisible } = this.parts
     return this.step(async () => {
       await this.finishTable()
       await committer.between(async () => {
         check()
-        const run = tables.takeRun()
-        const added = this.infos.map((info) => ({ info, run, after: undefined, applied: false }))
-        await tables.edit(
-          (state) => ({ ...state, tables: [...state.tables, ...added] }),
-          () => onVisible(this.infos.splice(0)),
-        )
+        await runs.add(this.infos, () => onVisible(this.infos.splice(0), this.partitions))
       })
     })
   }
@@ -103,8 +103,8 @@ export class Ingestion implements StoreIngestion {
       directory: `${settings.directory}/tables`,
       settings: {
         ...tableFormatOf(settings, tables.state),
-        // The event loop writes these tables, so compression is left to merges.
-        compression: 'none',
+        // These tables may become the bottom run without any merge.
+        compression: compressionOf(settings, [], true),
         tableBytes: settings.memtableBytes,
       },
       firstNumber: tables.takeNumbers(1),

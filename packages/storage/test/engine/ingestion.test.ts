@@ -1,6 +1,7 @@
 import { sleep } from '@cassiopeia/env'
 import { CELL_STAMP_AT, keyHash, stampMs } from '@cassiopeia/protocol'
 import type { CellStore } from '../../src'
+import { Merger } from '../../src/engine/compact/merger'
 import type { StoreEngine } from '../../src/engine/store-engine'
 import { cellsOf, keyOf, numbers, readAllPages, testStore, UNLIMITED } from './range/range-support'
 
@@ -13,6 +14,16 @@ async function staged(store: CellStore) {
   await ingestion.add(CELLS)
   return ingestion
 }
+
+async function ingest(store: CellStore, cells: readonly Buffer[]): Promise<void> {
+  const ingestion = store.ingest(0)
+  await ingestion.add(cells)
+  await ingestion.commit(() => {})
+  await ingestion.close()
+}
+
+const runsOf = (store: CellStore) =>
+  new Set((store as StoreEngine).parts.tables.state.tables.map(({ run }) => run))
 
 function msOf(store: CellStore, i: number): Promise<number> {
   const key = Buffer.from(keyOf(i))
@@ -50,6 +61,33 @@ describe('ingestion', () => {
       expect(await cellsIn(store)).toHaveLength(CELLS.length)
     },
   )
+
+  testStore('disjoint tables form one run, and need no merge', OPTIONS, async ({ store }) => {
+    for (const from of [100, 0, 150, 50]) await ingest(store, CELLS.slice(from, from + 50))
+    expect(runsOf(store).size).toBe(1)
+    expect(store.stats().compactions).toBe(0)
+    expect(await cellsIn(store)).toHaveLength(CELLS.length)
+  })
+
+  testStore('a table arrives during a merge: it joins no merged run', OPTIONS, async (rig) => {
+    const { store, write, node } = rig
+    await ingest(store, CELLS.slice(0, 100))
+    const gap = store.ingest(0)
+    await gap.add(CELLS.slice(150, 152))
+    const merges = jest.spyOn(Merger.prototype, 'run')
+    merges.mockImplementation(async function (this: Merger) {
+      merges.mockRestore()
+      await gap.commit(() => {})
+      return this.run()
+    })
+    // This flush is large enough for a full merge, whose output spans the gap.
+    await write(cellsOf([...numbers(40), 199], 3, 'y'.repeat(1_000)))
+    await store.flush()
+    await sleep(node.ports.timers, 5_000)
+    expect([store.stats().compactions, runsOf(store).size]).toEqual([1, 2])
+    expect(await Promise.all([150, 151, 199].map((i) => msOf(store, i)))).toEqual([2, 2, 3])
+    expect(await cellsIn(store)).toHaveLength(103)
+  })
 
   testStore('a hold delays the commit', OPTIONS, async ({ store, node }) => {
     const ingestion = await staged(store)

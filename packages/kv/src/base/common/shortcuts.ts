@@ -50,6 +50,7 @@ export const SHORTCUTS = [
   // Repair and moves
   'repair.cached-roots',
   'moves.copy',
+  'moves.ingest',
 ] as const
 
 /** Shortcuts of earlier releases. `shortcutsOff` accepts their names, which have no effect. */

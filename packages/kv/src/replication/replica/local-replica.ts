@@ -3,6 +3,7 @@ import {
   type CallToken,
   type CassioError,
   CELL_STAMP_AT,
+  cellExpiryMs,
   cellKey,
   cellSize,
   invariant,
@@ -419,8 +420,21 @@ export class LocalReplica {
     }
   }
 
+  /** Whether a copied plain value may bypass `write`, which would only pass it to the store. */
+  mayIngest(cell: Buffer, partition: Partition, hash: KeyHash): boolean {
+    const verdict = this.cutoffs.verdictOn(partition, WriteMode.repair, cell, CELL_STAMP_AT)
+    return (
+      verdict === CutoffVerdict.free &&
+      this.partitionRefusal(cell, 0, partition) === undefined &&
+      this.reserved?.isLeftover(cell, 0, partition) !== true &&
+      this.reserved?.isMisplaced(cell, 0, partition, hash) !== true &&
+      this.postings?.indexesOf(cell, 0) === undefined &&
+      !(this.journal.isWatched && cellExpiryMs(cell, 0) > 0)
+    )
+  }
+
   /**
-   * Checks and counts the cells of one CQL partition that the store is about to ingest.
+   * Checks and counts the cells of one partition that the store is about to ingest.
    * @throws CassioError if the partition accepts no cells now.
    */
   admitIngested(partition: Partition, newest: Buffer, count: number): void {
@@ -430,6 +444,7 @@ export class LocalReplica {
     this.cutoffs.arrivals[partition]! += count
     if (partition >= this.cutoffs.blockSize) this.keyspaces.onCell(newest, 0, partition)
     this.counters.cellsTaken += count
+    this.recent.forget(newest, CELL_STAMP_AT)
     this.journal.noteIngested?.(newest)
   }
 

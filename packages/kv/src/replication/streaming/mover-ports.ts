@@ -1,5 +1,6 @@
 import type { Clock, Logger, Random, Timers, Tuning } from '@cassiopeia/env'
 import type { CellStore } from '@cassiopeia/storage'
+import type { Stamper } from '../../base/clock/stamper'
 import type { Counters } from '../../base/common/counters'
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { MemberLoads } from '../../cluster/gossip/member-loads'
@@ -25,6 +26,8 @@ export interface ReplicaDamage {
 export interface MoverPorts {
   readonly store: CellStore
   readonly local: LocalReplica
+  readonly stamper: Stamper
+  readonly partitionBits: number
   readonly state: RepairState
   readonly calls: PeerCalls
   /** This node's side of a comparison. It refuses calls that a newer cluster map forbids. */

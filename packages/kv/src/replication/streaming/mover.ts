@@ -30,7 +30,8 @@ const LATER_MS = 1_000
  * 2. **Open** (`PartitionOpener`): a joining node takes over a holder's repair cutoff, the stamp up to
  *    which writes are refused, and then accepts writes. The cutoff is made durable first, so that
  *    no cell gets in whose tombstone the holders may have purged.
- * 3. **Copy** (`PartitionCopier`): the node fetches the cells of one holder.
+ * 3. **Copy** (`PartitionCopier`): the node fetches the cells of one holder, and writes most of
+ *    them straight to SSTables (`StagedCopy`).
  * 4. **Compare** (`PartitionComparer`): the node compares itself with the other replicas. After a
  *    complete copy, it leaves out the cells that repair has proven. Afterwards a majority of the
  *    future holders has every acknowledged write.
@@ -156,6 +157,8 @@ export function openMover(
   return new Mover({
     store,
     local,
+    stamper: repair.parts.stamper,
+    partitionBits: repair.parts.settings.partitionBits,
     state,
     calls,
     counters,

@@ -16,10 +16,15 @@ import { cqlPartitionEnd } from '../whole/whole-rule'
 import type { MoverPorts } from './mover-ports'
 import { isUrgent, type MovingPartitions, type PartitionTask } from './moving-partitions'
 import type { Pace } from './pace'
+import { StagedCopy } from './staged-copy'
 import type { StepResult } from './work-loop'
 
 /** The most partitions in one request. */
 const BATCH_MAX = 64
+/** Fewer bytes are not worth an SSTable of their own. */
+const STAGED_BYTES_MIN = 128 * 1024
+/** Staged cells are committed at the end of a partition once they have this size. */
+const STAGED_BYTES = 16 * 1024 * 1024
 const PAGE_MS_MAX = 10_000
 /** Each replica in this datacenter is asked this many times before a remote replica is asked. */
 const NEAR_ATTEMPTS = 3
@@ -38,8 +43,11 @@ export class PartitionCopier {
   private readonly taken = new Set<PartitionTask>()
   /** Whether copying is on. It is only a shortcut: the comparison would find the cells too. */
   private readonly isUsed: boolean
+  private readonly ingests: boolean
   private readonly batchMax: number
   private readonly pageCellsMax: number
+  private readonly stagedBytes: number
+  private readonly stagedBytesMin: number
 
   constructor(
     private readonly rows: MovingPartitions,
@@ -48,6 +56,9 @@ export class PartitionCopier {
     private readonly onCopied: () => void,
   ) {
     this.isUsed = usesShortcut(ports, 'moves.copy')
+    this.ingests = usesShortcut(ports, 'moves.ingest')
+    this.stagedBytes = tuningOf(ports).threshold('moves.staged-bytes', STAGED_BYTES, 1)
+    this.stagedBytesMin = tuningOf(ports).threshold('moves.staged-bytes-min', STAGED_BYTES_MIN, 1)
     this.batchMax = tuningOf(ports).threshold('moves.copied-partitions', BATCH_MAX, 8)
     this.pageCellsMax = tuningOf(ports).threshold('moves.page-cells', PAGE_CELLS_MAX, 1)
   }
@@ -61,33 +72,45 @@ export class PartitionCopier {
       this.finish(skipped, undefined)
       return 'more'
     }
-    const first = waiting.find((task) => sourceOf(view, task) >= 0)
-    if (first === undefined) return 'later'
-    const source = sourceOf(view, first)
-    const batch: PartitionTask[] = []
-    for (const task of waiting) {
-      if (sourceOf(view, task) === source) batch.push(task)
-      if (batch.length === this.batchMax) break
-    }
+    const first = waiting.findIndex((task) => sourceOf(view, task, this.batchMax) >= 0)
+    if (first < 0) return 'later'
+    const source = sourceOf(view, waiting[first]!, this.batchMax)
+    // A batch takes neighboring partitions, so that its SSTables do not overlap those of others.
+    const batch = waiting
+      .slice(first, first + this.batchMax)
+      .filter((task) => sourceOf(view, task, this.batchMax) === source)
     for (const task of batch) this.taken.add(task)
+    const staged = new StagedCopy(this.ports, (task) => this.rows.isCurrent(task))
     try {
-      await this.copy(source, batch)
+      await this.copy(source, batch, staged)
     } catch (error) {
       // The next attempt asks another holder.
       for (const task of batch) task.failures += 1
       throw error
     } finally {
+      await staged.close()
       for (const task of batch) this.taken.delete(task)
     }
     return 'more'
   }
 
-  private async copy(source: number, batch: readonly PartitionTask[]): Promise<void> {
+  private async copy(
+    source: number,
+    batch: readonly PartitionTask[],
+    staged: StagedCopy,
+  ): Promise<void> {
     invariant(source !== this.rows.view!.ownIndex, 'a joiner copies from another node')
     const { calls, clock, store, relay } = this.ports
     let left = batch
     let afterKey: Buffer | undefined
     const refused = new Map<PartitionTask, Error>()
+    /** The tasks whose cells have all arrived, but may still be staged. */
+    const arrived: PartitionTask[] = []
+    const commit = async (copiedFrom: number | undefined): Promise<void> => {
+      await staged.commit()
+      if (arrived.some(({ row }) => row.scheme !== undefined)) await store.sync()
+      this.finish(arrived.splice(0), copiedFrom)
+    }
     for (;;) {
       const first = left[0]
       left = left.filter((task) => this.rows.isCurrent(task))
@@ -114,14 +137,16 @@ export class PartitionCopier {
       const page = parsePageAnswer(answer, request)
       const { until } = page
       const cut = until?.isCut === true && this.ports.own.streams?.() ? until : undefined
-      await this.write(left, page, cut?.afterKey, refused)
+      const isLarge = staged.bytes + page.cells.length >= this.stagedBytesMin
+      const isStaged = this.ingests && isLarge && !view.hasDatacenters
+      await this.write(left, page, cut?.afterKey, refused, isStaged ? staged : undefined)
       const done = left.filter(
         ({ partition }) => until === undefined || partition < until.partition,
       )
-      if (done.some(({ row }) => row.scheme !== undefined)) await store.sync()
-      const whole = done.filter((task) => !refused.has(task))
-      this.finish(whole, isRemote ? undefined : source)
+      arrived.push(...done.filter((task) => !refused.has(task)))
       left = left.slice(done.length)
+      const isDue = staged.bytes === 0 || staged.bytes >= this.stagedBytes || left.length === 0
+      if (done.length > 0 && isDue) await commit(isRemote ? undefined : source)
       afterKey = until?.afterKey
       const rest = (bytes: number, tookMs: number) =>
         this.pace.spend(bytes, tookMs, isUrgent(view, batch), isRemote)
@@ -149,6 +174,7 @@ export class PartitionCopier {
     { cells, ends }: PackedPage,
     cutKey: Buffer | undefined,
     refused: Map<PartitionTask, Error>,
+    staged: StagedCopy | undefined,
   ): Promise<void> {
     const { applyAll, counters, local } = this.ports
     const byPartition = new Map(tasks.map((task) => [task.partition, task]))
@@ -168,12 +194,15 @@ export class PartitionCopier {
       const task = byPartition.get(partition)
       if (task !== undefined && this.rows.isCurrent(task)) {
         invariant(!local.closed.has(partition), 'cells are copied only to an opened partition')
-        writes.push(applyAll(partition, cells.subarray(from, Math.min(to, end))))
+        const own = cells.subarray(from, Math.min(to, end))
+        const mayStage = staged !== undefined && task.row.move?.stage === 'copying'
+        writes.push(applyAll(partition, mayStage ? staged.take(task, own) : own))
         written.push(task)
       }
       from = to
     }
     const ended = await Promise.allSettled(writes)
+    await staged?.write()
     counters.bytesMoved += cells.length
     ended.forEach((each, i) => {
       // If the partition's replicas have changed meanwhile, a refusal is not a failure.
@@ -208,13 +237,15 @@ function startOfPlain(cells: Buffer, key: Buffer): number {
  * Returns the holder to copy from. Tasks are spread over the holders, and a task turns to the next
  * holder after each failure. Remote holders are asked only if the holders in this datacenter are
  * all down or have all failed. A lane of this machine comes first, since that needs no network.
+ * @param span This many neighboring partitions prefer the same holder.
  * @returns -1 if no holder is live.
  */
-function sourceOf(view: ClusterView, { partition, row, failures }: PartitionTask): number {
-  const live = row.holders.filter((seat) => view.isLive(seat))
+function sourceOf(view: ClusterView, task: PartitionTask, span: number): number {
+  const { partition, row, failures } = task
+  const live = row.holders.filter((seat) => view.isLive(seat)).sort((a, b) => a - b)
   const sibling = live.find((seat) => view.isOnOwnMachine(seat))
   if (sibling !== undefined && failures === 0) return sibling
   const near = live.filter((seat) => !view.isRemote(seat))
   const sources = failures < NEAR_ATTEMPTS * near.length ? near : live
-  return sources[(partition + failures) % sources.length] ?? -1
+  return sources[(Math.floor(partition / span) + failures) % sources.length] ?? -1
 }
