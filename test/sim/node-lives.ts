@@ -26,6 +26,8 @@ const ZOMBIES_ARE_KNOWN: boolean = false
 
 /** Where members change, nodes are started and end in other ways, too. */
 export interface LifeRules {
+  /** A fault has replaced the node's directory by an old copy. */
+  onRolledBack?(node: number): void
   /** Starts a node again over its disk; resolves when it serves. */
   restart(node: number): Promise<void>
   onServing(node: number): void
@@ -203,6 +205,7 @@ export class NodeLives {
     this.rollback = 'done'
     this.end(node, 'kill')
     putBack(this.cluster.machine(node).disk, first)
+    this.rules.onRolledBack?.(node)
     this.note(`/data of ${nodeName(node)} is rolled back`)
     this.startLater(node)
   }

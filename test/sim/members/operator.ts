@@ -78,6 +78,14 @@ export class Operator implements LifeRules {
     this.watch.adopt(node)
   }
 
+  /**
+   * A node knows its newest map only from its directory, so no node could start with that map after
+   * a rollback. Its epochs must rise again from the copy's, and `NodeLives` judges its recovery.
+   */
+  onRolledBack(node: number): void {
+    this.watch.used.delete(this.ids[node]!)
+  }
+
   hasLeft(node: number, error: CassioError | undefined): boolean {
     const id = this.ids[node]
     if (id === undefined || !this.leaving.has(id)) return false
