@@ -101,7 +101,7 @@ export class Admission {
       : this.window.enter(operation, this.weightOf(operation))
   }
 
-  /** Takes an atomic operation or a read out of its window, which it will enter again. */
+  /** Takes an atomic operation, a read or a write out of its window, which it will enter again. */
   suspend(operation: Operation): void {
     const window = operation.isSerial ? this.atomicWindow : this.window
     window.leave(operation)

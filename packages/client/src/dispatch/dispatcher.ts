@@ -541,8 +541,8 @@ export class Dispatcher implements PoolOwner, OrderOwner {
     } else if (operation.isShortOfReplicas) {
       operation.askAllAgain()
       this.pause(operation, 'pause', nowMs)
-      // No answer is on its way, and reads of other keys may have their replicas.
-      if (operation.body.type === MessageType.GET) this.admission.suspend(operation)
+      // No answer is on its way, and calls on other keys may have their replicas.
+      if (operation.body.type !== MessageType.CALL) this.admission.suspend(operation)
     } else {
       this.fail(operation, error)
     }
@@ -796,7 +796,7 @@ export class Dispatcher implements PoolOwner, OrderOwner {
    * is nearly up.
    */
   private wakeWaiting(operation: Operation, nowMs: number): void {
-    if (operation.body.type === MessageType.GET && operation.weight === 0)
+    if (operation.body.type !== MessageType.CALL && operation.weight === 0)
       this.admit(operation, nowMs)
     else if (operation.waiting !== 'window') this.dispatch(operation, nowMs)
     else if (operation.isInBurst || operation.isShortOfReplicas)

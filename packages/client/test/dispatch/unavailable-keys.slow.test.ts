@@ -2,11 +2,12 @@ import { startCluster } from '@cassiopeia/server'
 import { chooseSeed } from '../../../../test/seed'
 import { CassioClient } from '../../src'
 
-it('client: its first reads include keys without a quorum: the other keys are served', async () => {
+it('client: first reads or large writes of keys without a quorum: the other keys are served', async () => {
   const node = { partitionBits: 10, antiEntropy: false }
   const cluster = await startCluster({ simulated: true, seed: chooseSeed(), nodes: 5, node })
   const { contactPoints } = cluster
-  const client = new CassioClient({ contactPoints, ports: cluster.clientPorts() })
+  const ports = cluster.clientPorts()
+  const client = new CassioClient({ contactPoints, ports, inFlightBytesMax: 65_536 })
   const keys = Array.from({ length: 100 }, (_, n) => `k${n}`)
   await cluster.run(client.connect())
   for (const index of [0, 1]) cluster.kill(index)
@@ -18,6 +19,11 @@ it('client: its first reads include keys without a quorum: the other keys are se
   expect(expected.filter(Boolean).length).toBeGreaterThan(4)
   const reads = keys.map((key) => client.get(key).catch(({ code }) => code))
   expect(await cluster.run(Promise.all(reads))).toEqual(expected)
+
+  const blocked = client.set(keys.find((key) => !hasQuorum(key))!, Buffer.alloc(65_536))
+  const refused = expect(blocked).rejects.toMatchObject({ code: 'CASSIO_UNAVAILABLE' })
+  await cluster.run(client.set(keys.find(hasQuorum)!, 1, { timeoutMs: 1_000 }))
+  await cluster.run(refused)
   await cluster.run(client.disconnect())
   await cluster.close()
 })
