@@ -29,6 +29,8 @@ const ATOMIC_LATENCIES = 100
 /** Up to this many bytes get no extra travel time. Further bytes are assumed to move at 1 MB/s. */
 const QUICK_BYTES = 64 * 1024
 const LINK_BYTES_PER_MS = 1_000
+/** Each further attempt assumes a link that is this many times slower. */
+const TRAVEL_GROWTH = 4
 /** The weight of the newest answer in the moving average of latency. */
 const LATENCY_WEIGHT = 0.125
 const PAUSE_MIN_MS = 10
@@ -114,7 +116,8 @@ export function travelTime(bytes: number): number {
  * How long one attempt of a write may take. This doubles with each attempt, so that a slow cluster
  * gets its chance. The last attempt gets all the time that is left, since no other could follow it.
  * @param earlier How many attempts of this write came before.
- * @param travelMs The result of `travelTime`, which is added.
+ * @param travelMs The result of `travelTime`, which is added. It grows faster, because an attempt
+ * that arrives too late wastes a whole transfer.
  */
 export function attemptLife(
   leftMs: number,
@@ -123,7 +126,8 @@ export function attemptLife(
   earlier: number,
   travelMs = 0,
 ): number {
-  const life = Math.max(attemptTimeoutMs, ATTEMPT_LATENCIES * usualMs) * 2 ** earlier + travelMs
+  const workMs = Math.max(attemptTimeoutMs, ATTEMPT_LATENCIES * usualMs) * 2 ** earlier
+  const life = workMs + travelMs * TRAVEL_GROWTH ** earlier
   return leftMs < life + 2 * ATTEMPT_GRACE_MS ? leftMs : life
 }
 

@@ -35,6 +35,13 @@ describe('client: large values', () => {
     expect(world.nowMs - startMs).toBeGreaterThan(12_000)
   })
 
+  it('client: a value takes half of its timeout to reach a node: it is written', async () => {
+    const world = await World.make()
+    const client = await world.connected()
+    world.simulation.setLink({ bytesPerMs: 400 })
+    await world.run(client.set('large', Buffer.alloc(MB), { timeoutMs: 5_000 }))
+  })
+
   it('client: a call does not fit the byte window in time: OVERLOADED, not applied', async () => {
     const world = await World.make({ nodes: ['n1'], replicationFactor: 1 })
     const client = await world.connected({ timeoutMs: 1_000 })
