@@ -393,7 +393,8 @@ export abstract class KeyValueClient {
 
   /**
    * Sets many keys, given as an array of pairs or a Map. Each is a write of its own, sent as the
-   * reads of `getMany` are; for all or nothing use `transaction`.
+   * reads of `getMany` are; for all or nothing use `transaction`. A value is read only when its
+   * write begins, so do not change it before the call has ended.
    * @returns the receipts in the order of the entries.
    * @throws as `set` does. `applied` is 'unknown' when some of the entries were written or may have
    *   been.
@@ -650,9 +651,9 @@ export abstract class KeyValueClient {
     call: (item: I) => Promise<T>,
     writtenKey?: (item: I) => Key,
   ): Promise<T[]> {
-    const limits = { window: this.core.windowSize, isFull: () => this.core.session.isFull }
+    const { caller, session, windowSize } = this.core
+    const limits = { window: windowSize, isFull: () => session.isFull, isRead: !writtenKey }
     const all = check(items)
-    const { caller, session } = this.core
     const order = writtenKey && {
       deferred: session.deferredWrites,
       laneOf: (item: I) => caller.laneOf(encodeKey(writtenKey(item))),

@@ -223,6 +223,21 @@ describe('client', () => {
     expect(await world.failure(client.delMany(['bad']))).toMatchObject({ applied: 'none' })
   })
 
+  it('client: a batch has a wrong item: the error names it, and says what was applied', async () => {
+    const world = await World.make()
+    const client = await world.connected()
+    const entries = Object.entries({ a: 1, b: undefined, c: 3 })
+    await expect(world.run(client.setMany(entries))).rejects.toMatchObject({
+      name: 'TypeError',
+      applied: 'unknown',
+      message: expect.stringMatching(/2 succeeded.* at index 1: undefined cannot/),
+    })
+    expect(await world.failure(client.getMany(['a', '']))).toMatchObject({
+      applied: 'none',
+      advice: expect.stringContaining('The key is empty'),
+    })
+  })
+
   it('client: more calls than inFlightMax: CASSIO_OVERLOADED, nothing sent', async () => {
     const world = await World.make()
     const client = await world.connected({ inFlightMax: 10 })

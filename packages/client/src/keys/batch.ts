@@ -1,5 +1,5 @@
 import { forEachLimited } from '@cassiopeia/env'
-import { CassioError, type NodeCause } from '@cassiopeia/protocol'
+import { CassioError, errorToWire, type NodeCause } from '@cassiopeia/protocol'
 import type { DeferredWrites, WriteBatch } from '../dispatch/order/deferred-writes'
 
 type Settled<T> = { readonly value: T } | { readonly error: unknown }
@@ -7,6 +7,8 @@ type Settled<T> = { readonly value: T } | { readonly error: unknown }
 export interface BatchLimits {
   /** How many calls may be in flight. */
   readonly window: number
+  /** Whether the calls change nothing, so that a failed batch is never partly applied. */
+  readonly isRead?: boolean
   /**
    * Whether further calls would only queue, because too many bytes are in flight. The batch does
    * not begin them then, so that their timeouts do not start yet.
@@ -20,9 +22,8 @@ export interface BatchLimits {
  * them.
  * @param order For writes, which later calls on their keys must not overtake.
  * @returns the results in the order of the items.
- * @throws a CassioError with the first failure's code, whose message says how many items failed and
- *   how many were not begun. If there was only one item, or the failure is not a CassioError, the
- *   failure itself.
+ * @throws an error like the first failure, whose message says which item that was, how many failed
+ *   and how many were not begun. If there was only one item, the failure itself.
  */
 export async function runAll<I, T>(
   items: readonly I[],
@@ -74,11 +75,12 @@ export async function runAll<I, T>(
     order?.deferred.add(batch)
     startMore()
   })
-  if (hasFailed) throw batchError(settled, items.length)
+  if (hasFailed) throw batchError(settled, limits.isRead === true)
   return settled.map((each) => (each as { value: T }).value)
 }
 
-function batchError(settled: readonly Settled<unknown>[], count: number): unknown {
+function batchError(settled: readonly Settled<unknown>[], isRead: boolean): unknown {
+  const count = settled.length
   const failures: unknown[] = []
   let begun = 0
   for (const each of settled) {
@@ -87,7 +89,7 @@ function batchError(settled: readonly Settled<unknown>[], count: number): unknow
     if ('error' in each) failures.push(each.error)
   }
   const first = failures[0]
-  if (!(first instanceof CassioError) || count === 1) return first
+  if (count === 1) return first
   const causes: NodeCause[] = []
   let isUnknown = begun > failures.length
   for (const failure of failures) {
@@ -95,13 +97,19 @@ function batchError(settled: readonly Settled<unknown>[], count: number): unknow
     isUnknown ||= failure.applied === 'unknown'
     causes.push(...failure.causes)
   }
-  const message =
+  const index = settled.findIndex((each) => each !== undefined && 'error' in each)
+  const summary =
     `${failures.length} of ${count} calls failed, ${begun - failures.length} succeeded, ` +
-    `${count - begun} were not begun; the first failure: ${first.message}`
-  const applied = isUnknown ? 'unknown' : 'none'
-  const limit = first.userLimit && { userLimit: first.userLimit, advice: first.advice }
-  const details = { applied, causes: causes.slice(0, 16), ...limit } as const
-  return new CassioError(first.code, message, details, { cause: first })
+    `${count - begun} were not begun; the first failure, at index ${index}: `
+  const applied = isUnknown && !isRead ? 'unknown' : 'none'
+  if (first instanceof TypeError) {
+    return Object.assign(new TypeError(summary + first.message, { cause: first }), { applied })
+  }
+  if (!(first instanceof CassioError)) return first
+  // The stamp and the operation belong to one item, so only `cause` has them.
+  const { code, message, stamp, operation, ...shared } = errorToWire(first)
+  const details = { ...shared, applied, causes: causes.slice(0, 16) } as const
+  return new CassioError(code, summary + message, details, { cause: first })
 }
 
 /** The result of `deletePrefix` and `deleteAll`. */
