@@ -238,6 +238,14 @@ describe('client', () => {
     })
   })
 
+  it('client: a read follows more writes of a batch than inFlightMax: all succeed', async () => {
+    const world = await World.make()
+    const client = await world.connected({ inFlightMax: 200 })
+    const written = client.setMany(Array.from({ length: 300 }, (_, n) => ['status', n]))
+    const [, last] = await world.run(Promise.all([written, client.get('status')]))
+    expect(last).toBe(299)
+  })
+
   it('client: more calls than inFlightMax: CASSIO_OVERLOADED, nothing sent', async () => {
     const world = await World.make()
     const client = await world.connected({ inFlightMax: 10 })

@@ -161,7 +161,7 @@ export class Dispatcher implements PoolOwner, OrderOwner {
   constructor(
     private readonly settings: DispatcherSettings,
     private readonly ports: DispatcherPorts,
-    deferred: DeferredWrites,
+    private readonly deferred: DeferredWrites,
     private readonly onMapWanted: () => void,
   ) {
     const tuning = tuningOf(ports)
@@ -223,7 +223,7 @@ export class Dispatcher implements PoolOwner, OrderOwner {
     const { body, hash, level, shape, signal, timeoutMs, target } = submission
     if (signal?.aborted) return Promise.reject(abortedError('none', signal))
     const refusal = isExempt(body) ? undefined : this.admission.refusal
-    if (refusal !== undefined) return Promise.reject(refusal)
+    if (refusal !== undefined && !this.deferred.isBeginningEarly) return Promise.reject(refusal)
     if (!asksForMap(body)) this.isUsed = true
     const nowMs = this.flusher.nowMs()
     const promise = new Promise<unknown>(this.capture)

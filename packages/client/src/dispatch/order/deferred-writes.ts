@@ -11,6 +11,11 @@ export interface WriteBatch {
  * batch's writes of its key first. A batch's keys are listed only when a later call arrives.
  */
 export class DeferredWrites {
+  /**
+   * True while writes are begun ahead of their turn. `inFlightMax` must not refuse them, or a later
+   * call would make the batch fail.
+   */
+  isBeginningEarly = false
   /** The batch that is making a call now. Only older batches come before that call. */
   private current: WriteBatch | undefined
   /** The batches, oldest first, with the indexes of their writes by lane. */
@@ -43,7 +48,10 @@ export class DeferredWrites {
       const indexes = byLane.get(lane)
       if (indexes === undefined) continue
       byLane.delete(lane)
+      const wasEarly = this.isBeginningEarly
+      this.isBeginningEarly = true
       for (const index of indexes) batch.begin(index)
+      this.isBeginningEarly = wasEarly
     }
   }
 
