@@ -55,6 +55,21 @@ describe('scan', () => {
     })
   })
 
+  it('scan: the lowest key among large values: few of the other values are read', async () => {
+    await withCluster({ nodes: 1, seed: 7 }, async (cluster) => {
+      const client = await connectClient(cluster)
+      const value = Buffer.alloc(5_000)
+      await cluster.run(client.setMany(Array.from({ length: 200 }, (_, i) => [`key ${i}`, value])))
+      await cluster.run(insideOf(cluster.node(0)).store.flush())
+      const { disk } = cluster.machine(0)
+      const before = disk.ioCalls
+      const entries = await cluster.run(entriesOf(client.scan({ order: 'key', limit: 1 })))
+      expect(entries).toEqual([['key 0', value]])
+      expect(disk.ioCalls - before).toBeLessThan(50)
+      await cluster.run(client.disconnect())
+    })
+  })
+
   // The same page was read again and again: without other nodes for ever, and the event loop stood still.
   it.each([1, 3])(
     'scan: a small value, then one that fills a page: the next page begins there (%d nodes)',

@@ -47,10 +47,15 @@ export class LowestCells {
     this.entered = index + 1
   }
 
+  /** Whether the cell's key is too high to be kept. */
+  isTooHigh(cell: Buffer, at: number): boolean {
+    return this.bound !== undefined && compareKeyOf(cell, at, this.bound) >= 0
+  }
+
   /** @returns whether the next cell of the partition is wanted too. */
   offer(cell: Buffer, at: number): boolean {
-    const { cells, starts, bound } = this
-    if (bound !== undefined && compareKeyOf(cell, at, bound) >= 0) return false
+    if (this.isTooHigh(cell, at)) return false
+    const { cells, starts } = this
     starts.push(cells.bytes)
     cells.add(cell, at, this.keysOnly)
     const wanted = this.wantedCells

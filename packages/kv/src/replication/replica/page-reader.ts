@@ -109,7 +109,9 @@ export async function readPageByKey(
   const lowest = new LowestCells(limit, bytesMax, partitions.length, keysOnly, params.marksSerial)
   const except = hiddenFrom(params)
   const from = isAbove ? above : lower
-  const range = { partitions, lower: from, upper, withoutValues: keysOnly, except }
+  // Without this, each page would read one large value of every partition.
+  const isPastEnd = (cell: Buffer, at: number) => lowest.isTooHigh(cell, at)
+  const range = { partitions, lower: from, upper, withoutValues: keysOnly, except, isPastEnd }
   let index = 0
   await store.scanRange(range, (cell, at, partition) => {
     while (partitions[index]! < partition) index += 1

@@ -17,6 +17,8 @@ export interface ScanRange {
   readonly aboveMs?: number | undefined
   /** Keys in this range are skipped, without reading their values. */
   readonly except?: { readonly lower: Buffer; readonly upper: Buffer } | undefined
+  /** Sees each key before its value is read. True skips the rest of the key's partition. */
+  readonly isPastEnd?: ((cell: Buffer, at: number) => boolean) | undefined
   /** Whether the scan may leave out values that are stored in value files. Default false. */
   readonly withoutValues?: boolean | undefined
   /**

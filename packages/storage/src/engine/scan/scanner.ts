@@ -126,6 +126,7 @@ export class Scanner {
       afterKey,
       withoutValues,
       except,
+      isPastEnd,
       skipsDamage,
       isSnapshot,
       isBackground,
@@ -157,7 +158,7 @@ export class Scanner {
       const values = new ScanValues(version, tables.values, this.inlineReads, slice, keeps)
       const valuesAboveMs = withoutValues ? Number.POSITIVE_INFINITY : aboveMs
       const cells = new ScannedCells(merged, inTables, inMemory.length, values, valuesAboveMs)
-      await this.walk(span, { afterKey, except }, cells, slice, visit, isSkipped)
+      await this.walk(span, { afterKey, except, isPastEnd }, cells, slice, visit, isSkipped)
     } catch (error) {
       tables.quarantineThrown(error)
       throw this.errorOf(error)
@@ -230,7 +231,7 @@ export class Scanner {
 
   private async walk(
     span: ScanSpan,
-    { afterKey, except }: Pick<ScanRange, 'afterKey' | 'except'>,
+    { afterKey, except, isPastEnd }: ScanOptions,
     cells: ScannedCells,
     slice: TimeSlice,
     visit: OnCell,
@@ -250,8 +251,9 @@ export class Scanner {
         isLoaded = merged.skipTo(merged.partition, except.upper)
         continue
       }
+      const isPast = isPastEnd?.(merged.buffer, merged.at) === true
       try {
-        const loading = cells.open()
+        const loading = isPast ? undefined : cells.open()
         if (loading !== undefined) {
           await loading
           this.check()
@@ -261,7 +263,9 @@ export class Scanner {
         isLoaded = merged.advance()
         continue
       }
-      const step = visit(cells.buffer, cells.at, merged.partition, cells.isKept)
+      const step = isPast
+        ? Visit.nextPartition
+        : visit(cells.buffer, cells.at, merged.partition, cells.isKept)
       if (step === Visit.stop) return
       if (step === Visit.next) isLoaded = merged.advance()
       else {
