@@ -114,7 +114,7 @@ export interface ScanOptions extends ValueOptions {
   readonly keyEncoding?: 'utf8' | 'buffer' | undefined
   /**
    * Continue after this key, usually the last key of an earlier scan in the same order. This option
-   * requires a connected client. Default: start at the beginning.
+   * requires a connected client, and must not be empty. Default: start at the beginning.
    */
   readonly after?: string | Uint8Array | undefined
 }

@@ -329,7 +329,10 @@ export class PrefixedClient {
       const key = options[name]
       if (key !== undefined) whole[name] = this.whole(key)
     }
-    const { prefix = '' } = options
+    const { prefix = '', after, order } = options
+    // The prefix alone lies in some partition, so the scan would skip all keys of lower partitions.
+    // An empty key is passed on unchanged, so that the wrapped client refuses it.
+    if (after?.length === 0 && order !== 'key') whole.after = after
     return { ...whole, prefix: this.whole(prefix), keyEncoding: 'buffer' }
   }
 

@@ -32,7 +32,7 @@ import {
   signalOf,
 } from '../call-options'
 import { type Entry, protocolError, readEntry, readStored, readValue } from '../dispatch/answers'
-import { explainUnsupported } from '../failures'
+import { abortedError, explainUnsupported } from '../failures'
 import { decodeTextKey, encodeBound, encodeKey } from './keys'
 
 /** A key and its newest version, as a scan returns it. */
@@ -165,15 +165,24 @@ class ScanIterator<Item> implements AsyncGenerator<Item, void, undefined> {
         this.params = { ...this.params, limit: Math.min(this.sizes.later, leftAfter) }
       }
       if (this.pages === 1) return
-      this.ahead = this.load(this.params)
-      // `nextPage` reports the failure when the current page is used up.
-      this.ahead.catch(() => {})
+      this.loadAhead(this.params)
     } catch (error) {
       this.end()
       throw error
     } finally {
       this.loadingPage = undefined
     }
+  }
+
+  /** If the page fails before it is needed, it is fetched again then: the outage may be over. */
+  private loadAhead(params: ScanParams): void {
+    const page = this.load(params)
+    this.ahead = page
+    page.catch(() => {
+      if (this.ahead !== page) return
+      this.ahead = undefined
+      this.params = params
+    })
   }
 
   /** Fetches a page, and sets `params` to where the next one begins. */
@@ -289,7 +298,8 @@ export function beginScan<Item>(
 ): ScanIterator<Item> {
   checkNames(options, OptionNames.scan)
   const isByKey = orderOf(options) === 'key'
-  const callOptions = { timeoutMs: options.timeoutMs, signal: signalOf(options) }
+  const signal = signalOf(options)
+  const callOptions = { timeoutMs: options.timeoutMs, signal }
   const params = {
     ...cursorAfter(caller, options, isByKey),
     ...boundsOf(options),
@@ -304,7 +314,10 @@ export function beginScan<Item>(
     })
   }
   const fetch = isByKey ? inOrderOfKeys : inPartitions
-  return new ScanIterator(fetch, params, scanSizesOf(options), itemOf)
+  return new ScanIterator(fetch, params, scanSizesOf(options), (cells, at) => {
+    if (signal?.aborted) throw abortedError('none', signal)
+    return itemOf(cells, at)
+  })
 }
 
 function cursorAfter(caller: ScanCaller, { after }: ScanOptions, isByKey: boolean): ScanCursor {

@@ -141,6 +141,34 @@ describe('client: scans', () => {
     expect(ms).toBeLessThan(200)
   })
 
+  it('client: scan: its signal is aborted within a page: no further key comes', async () => {
+    const { world, client } = await filled(5)
+    const aborter = new AbortController()
+    const keys = client.keys({ signal: aborter.signal })
+    await world.run(keys.next())
+    aborter.abort()
+    expect(await world.failure(keys.next())).toMatchObject({ code: 'CASSIO_ABORTED' })
+  })
+
+  it('client: scan: an outage ends before a slow reader needs the next page: it goes on', async () => {
+    const { world, client } = await filled(8)
+    const keys = client.keys({ pageSize: 2, timeoutMs: 100 })
+    for (let i = 0; i < 4; i += 1) await world.run(keys.next())
+    await world.simulation.advance(20)
+    for (const node of world.all) node.script = ({ type }) => type === MessageType.CALL
+    await world.run(keys.next())
+    await world.simulation.advance(500)
+    for (const node of world.all) node.script = () => false
+    expect(await world.run(collect(keys))).toEqual(['k005', 'k006', 'k007'])
+  })
+
+  it('client: scan: an empty `after` under a prefix: refused, unless keys come in order', async () => {
+    const { client } = await filled(1)
+    const prefixed = client.withPrefix('k')
+    expect(() => prefixed.keys({ after: '' })).toThrow('the key has 0 bytes')
+    expect(() => prefixed.keys({ after: '', order: 'key' })).not.toThrow()
+  })
+
   it.each<[string, unknown]>([
     ['no page', null],
     ['no cells', { cells: 7 }],
