@@ -172,8 +172,8 @@ export abstract class KeyValueClient {
 
   /**
    * Milliseconds until the value expires: Infinity when it never does, undefined when the key has
-   * no value. The expiry was set by the coordinator's clock and is compared with this machine's, so
-   * the result is off by the difference between the two.
+   * no value. The expiry is compared with this machine's clock, or with the nodes' clocks if this
+   * machine's clock has been wrong since the client connected.
    * @example
    * await client.set('code:1', 4711, { ttlMs: 60_000 })
    * const leftMs = await client.ttl('code:1')
@@ -186,7 +186,7 @@ export abstract class KeyValueClient {
     })
     if (entry === undefined) return undefined
     if (entry.expiresAtMs === undefined) return Number.POSITIVE_INFINITY
-    return Math.max(0, entry.expiresAtMs - this.core.session.ports.clock.wallMs())
+    return Math.max(0, entry.expiresAtMs - this.core.session.wallMs())
   }
 
   /**

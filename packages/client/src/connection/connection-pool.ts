@@ -340,6 +340,19 @@ export class ConnectionPool implements ConnectionOwner {
     return this.nodes.get(address)!
   }
 
+  /**
+   * Estimates the wall clock of the nodes, by which values expire. It is the median of three times,
+   * because each can be wrong: this machine's clock; that clock plus the smallest skew, if a clock
+   * was set after the handshake; and the time of the nodes' stamps, which may run ahead.
+   */
+  wallMs(): number {
+    const { clock } = this.ports
+    const ownMs = clock.wallMs()
+    const skews = this.ready.map(({ connection }) => connection?.skewMs ?? 0)
+    const [skewMs = 0] = skews.sort((a, b) => Math.abs(a) - Math.abs(b))
+    return [ownMs, ownMs + skewMs, this.stampFloor(clock.monotonicMs())].sort((a, b) => a - b)[1]!
+  }
+
   /** Returns a time for a new stamp to exceed: an upper bound of all stamps assigned so far. */
   stampFloor(nowMs: number): number {
     const readings = [...this.nodes.values()].map(({ hybrid }) => hybrid)

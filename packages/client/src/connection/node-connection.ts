@@ -121,6 +121,8 @@ export class NodeConnection implements NodeHealth, NodeClock {
   receivedMs = 0
   /** An upper bound of the node's hybrid logical clock, from its last WELCOME or PONG. */
   hybrid: HybridReading = NO_READING
+  /** How far the node's wall clock was ahead of this machine's at the handshake. */
+  skewMs = 0
   /** Whether this process has slept, and the node has not reported its clocks since. */
   awaitsReading = false
   readLatencyMs = 0
@@ -494,6 +496,7 @@ export class NodeConnection implements NodeHealth, NodeClock {
     this.reader.maxPayloadBytes = VALUE_BYTES_MAX + FRAME_OVERHEAD_BYTES
     this.remoteClock.observe(monotonicMs, this.receivedMs)
     this.observeHybrid(hybridMs, this.openedMs)
+    this.skewMs = welcome.wallMs - this.ports.clock.wallMs()
     // This process slept during the handshake, so the WELCOME's clock readings may be old.
     if (this.awaitsReading) this.onWake()
     // The handshake took at least one round trip. Count it as a PING, so that a delay of the first

@@ -126,6 +126,11 @@ export class Session {
     return this.dispatcher().pool.valueBytesMax
   }
 
+  /** The wall clock of the nodes: see `ConnectionPool.wallMs`. */
+  wallMs(): number {
+    return (this.link?.dispatcher.pool ?? this.ports.clock).wallMs()
+  }
+
   /** Whether new credentials have replaced this connection's credentials, or are about to. */
   isRenewed(connection: PoolNode['connection']): boolean {
     return !this.isClosed && this.link?.dispatcher.pool.login.isRenewed(connection) === true
