@@ -35,7 +35,7 @@ export interface TableInfo {
   /** 16 bytes each. */
   readonly minStamp: Buffer
   readonly maxStamp: Buffer
-  /** The wall-clock time at which half of the table's cells have expired; 0 for never. */
+  /** The wall-clock time at which half of the table's cells or bytes have expired; 0 for never. */
   readonly halfExpiredMs: number
   /** The value files to which the table refers, in rising order; absent when there are none. */
   readonly values?: readonly ValueUse[] | undefined

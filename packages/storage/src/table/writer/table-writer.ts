@@ -8,6 +8,7 @@ import {
   cellFlags,
   cellKeyLength,
   compareStamps,
+  EXPIRY_MS_MAX,
   invariant,
   STAMP_BYTES,
   STAMP_MS_MAX,
@@ -53,6 +54,12 @@ const DRAIN_BYTES = 1024 * 1024
  */
 const SYNC_BYTES = 1024 * 1024
 
+/**
+ * The expiry of values of this size also counts by their bytes. Otherwise many small cells that
+ * stay would keep a few large ones on the disk long after these have expired.
+ */
+const LARGE_VALUE_BYTES = 1024
+
 export interface NewTable extends TableHeader {
   readonly disk: Disk
   readonly directory: string
@@ -92,6 +99,8 @@ export class TableWriter implements FrameOutput {
   private cellBytes = 0
   /** For each value file, the total size of the cells that this table refers to there. */
   private readonly uses = new Map<ValueFileId, number>()
+  /** The bytes of large values, by the second in which they expire. */
+  private readonly expiringBytes = new Map<number, number>()
   private first: Position | undefined
   private lastPartition = 0
   private readonly minStamp = Buffer.alloc(STAMP_BYTES, 0xff)
@@ -177,7 +186,13 @@ export class TableWriter implements FrameOutput {
     builder.add(partition, hash, cell, at, size)
     this.note(hash, cell, at)
     this.lastPartition = partition
-    this.cellBytes += isReference(cell, at) ? this.noteUse(cell, at) : size
+    const wholeBytes = isReference(cell, at) ? this.noteUse(cell, at) : size
+    const valueBytes = wholeBytes - (keyEnd - at)
+    if (valueBytes >= LARGE_VALUE_BYTES && (cellFlags(cell, at) & CellFlag.expires) !== 0) {
+      const second = Math.ceil(cellExpiryMs(cell, at) / 1_000)
+      this.expiringBytes.set(second, (this.expiringBytes.get(second) ?? 0) + valueBytes)
+    }
+    this.cellBytes += wholeBytes
     this.cells += 1
   }
 
@@ -209,7 +224,7 @@ export class TableWriter implements FrameOutput {
       cellBytes: this.cellBytes,
       minStamp: this.minStamp,
       maxStamp: this.maxStamp,
-      halfExpiredMs: halfExpired(this.expiries.view(), this.cells),
+      halfExpiredMs: this.halfExpiredMs(),
     }
     invariant(
       facts.bytes <= TABLE_BYTES_MAX,
@@ -293,6 +308,17 @@ export class TableWriter implements FrameOutput {
     if (this.settings.filterBitsPerKey > 0) this.hashes.push(hash)
   }
 
+  /** When half of the cells, or of their bytes, have expired; 0 for never. */
+  private halfExpiredMs(): number {
+    const byCells = this.expiries.view().sort()[Math.ceil(this.cells / 2) - 1] ?? 0
+    let bytes = 0
+    for (const second of Float64Array.from(this.expiringBytes.keys()).sort()) {
+      bytes += this.expiringBytes.get(second)!
+      if (2 * bytes >= this.cellBytes) return Math.min(second * 1_000, byCells || EXPIRY_MS_MAX)
+    }
+    return byCells
+  }
+
   /** Adds the size of the referenced cell to `uses`, and returns that size. */
   private noteUse(reference: Buffer, at: number): number {
     const { file, bytes } = locationOf(reference, at)
@@ -371,10 +397,4 @@ export class TableWriter implements FrameOutput {
     const key = copyKey(payload, keyAt, keyAt + cellKeyLength(payload, lastAt))
     return { partition: this.lastPartition, key }
   }
-}
-
-/** The time at which at least half of the cells have expired; 0 for never. Sorts `expiries`. */
-function halfExpired(expiries: Float64Array, cells: number): number {
-  const half = Math.ceil(cells / 2)
-  return expiries.length < half ? 0 : expiries.sort()[half - 1]!
 }

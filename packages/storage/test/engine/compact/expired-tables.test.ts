@@ -71,6 +71,26 @@ describe('expired tables', () => {
     })
   })
 
+  test('expired tables: a few large values among many small ones that stay: their space returns', async () => {
+    const { sim, node } = simulate(3)
+    await sim.run(async () => {
+      const client = await openClient(node.ports, { memtableBytes: 32_768 })
+      const expiryMs = Math.floor(node.ports.clock.wallMs()) + 60_000
+      const large = { value: sim.random('values').bytes(50_000), expiryMs }
+      for (let i = 0; i < 200; i += 1) {
+        const fields = { key: `key-${i}`, ms: 1, ...(i % 10 === 0 && large) }
+        await writeTo(client, i % 16, makeCell(fields))
+      }
+      await client.store.flush()
+      await sim.sleep(120_000)
+      const { disk } = node
+      const bytes = disk.paths().reduce((sum, path) => sum + disk.peek(path).length, 0)
+      expect(bytes).toBeLessThan(400_000)
+      expect(client.store.stats().cells).toBe(180)
+      await client.store.close()
+    })
+  })
+
   test('expired tables: the clock has jumped ahead: values expire only by the confirmed time', async () => {
     const { sim, node } = simulate(2)
     await sim.run(async () => {
