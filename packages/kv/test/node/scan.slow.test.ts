@@ -2,7 +2,7 @@ import { decodeResult, MessageType } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
 import { insideOf } from '../../../../test/inside'
 import { byTier, deepOnly } from '../../../../test/tiers'
-import { connectClient, withCluster } from './support'
+import { collect, connectClient, withCluster } from './support'
 import { WireClient } from './wire-client'
 
 async function entriesOf(source: AsyncIterable<{ key: string; value: unknown }>) {
@@ -163,6 +163,47 @@ describe('scan', () => {
         if (order === 'key') expect(seen).toEqual(names)
         await cluster.run(cluster.restart(order === 'key' ? 1 : 4))
         await cluster.advance(3_000)
+      }
+      await cluster.run(client.disconnect())
+    })
+  })
+
+  it('scan: two replicas have bad blocks in different partitions: every key comes', async () => {
+    await withCluster({ nodes: 3, seed: 1, node: { partitionBits: 10 } }, async (cluster) => {
+      const client = await connectClient(cluster)
+      const random = cluster.simulation.random('values')
+      const names = Array.from({ length: 200 }, (_, i) => `key ${i}`).sort()
+      const entries = names.map((name) => [name, random.bytes(300)] as const)
+      await cluster.run(client.setMany(entries, { consistency: 'ALL' }))
+      for (const [i, share] of [0.2, 0.7].entries()) {
+        await cluster.run(insideOf(cluster.node(i)).store.flush())
+        const { disk } = cluster.machine(i)
+        const table = disk.paths().find((path) => path.endsWith('.table'))!
+        disk.flipBit(table, Math.floor(disk.peek(table).length * share) * 8)
+      }
+      for (const order of ['partition', 'key'] as const) {
+        const seen = await cluster.run(collect(client.keys({ order, pageSize: 70 })))
+        expect(order === 'key' ? seen : seen.sort()).toEqual(names)
+      }
+      for (const i of [0, 1])
+        expect(JSON.stringify(cluster.machine(i).logLines())).toMatch('damaged')
+      await cluster.run(client.disconnect())
+    })
+  })
+
+  it('scan: a range within one hash tag: needs only the replicas of that tag', async () => {
+    await withCluster({ nodes: 3, seed: 1, node: { partitionBits: 10 } }, async (cluster) => {
+      const client = await connectClient(cluster)
+      await cluster.run(client.keyspaces.create('tags', { hashTags: true, replicationFactor: 1 }))
+      const tags = client.keyspace('tags')
+      await cluster.run(tags.setMany(['{a}1', '{a}2', '{a}3', '{b}1'].map((key) => [key, 1])))
+      const keysTo = (to: string, order: 'partition' | 'key') =>
+        cluster.run(collect(tags.keys({ from: '{a}1', to, order, pageSize: 1 })))
+      expect(await keysTo('{b}2', 'key')).toHaveLength(4)
+      const { address } = tags.where('{a}1').replicas[0]!
+      cluster.kill(cluster.contactPoints.findIndex((each) => each !== address))
+      for (const order of ['partition', 'key'] as const) {
+        expect(await keysTo('{a}3', order)).toEqual(['{a}1', '{a}2'])
       }
       await cluster.run(client.disconnect())
     })

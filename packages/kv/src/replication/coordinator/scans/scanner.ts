@@ -8,6 +8,7 @@ import {
   cellKey,
   cellWithoutValue,
   invariant,
+  isKeyspaceKey,
   isLocked,
   isScanned,
   KeyMap,
@@ -22,7 +23,7 @@ import {
   unpackCells,
   wantsHiddenKeys,
 } from '@cassiopeia/protocol'
-import type { CellStore } from '@cassiopeia/storage'
+import { type CellStore, commonPrefix } from '@cassiopeia/storage'
 import type { PeerCalls } from '../../../base/transport/peer-calls'
 import type { ClusterView } from '../../../cluster/topology/cluster-view'
 import {
@@ -40,7 +41,7 @@ import {
   TABLE_PAGES_MAX,
 } from '../../replica/page-reader'
 import { isWeakCell } from '../../replica/weak-writes'
-import { confirmNext } from '../confirm-next'
+import { type AnsweredPartition, confirmNext } from '../confirm-next'
 import { assignReplicas } from './assign-replicas'
 import {
   findDisputedPartitions,
@@ -86,6 +87,20 @@ interface Asked {
   /** The next cell does not fit into the page, so further requests would add nothing. */
   readonly isFull: boolean
   readonly disputed?: ColocatedPage['disputed']
+}
+
+/** The partitions `[first, end)`. */
+interface PartitionSpan {
+  readonly first: number
+  readonly end: number
+}
+
+/** The answers of replicas to one question. */
+interface Gathered {
+  readonly pages: readonly PackedPage[]
+  /** For each page, the partitions that it was asked for. */
+  readonly partitions: readonly (readonly number[])[]
+  readonly moving: readonly AnsweredPartition[]
 }
 
 export interface ColocatedPage {
@@ -180,7 +195,7 @@ export class Scanner {
     if (method !== 'scan' && method !== 'scan-by-key') return undefined
     const given = parseScanParams(params, view.partitionCount)
     const prefix = Buffer.from(given.prefix ?? [])
-    const range = partitionsOfPrefix(prefix, view.table.partitionBits)
+    const range = partitionsOfPrefix(longestPrefix(prefix, given), view.table.partitionBits)
     const awaitHints = given.level === 'ALL' ? this.awaitHints : undefined
     const scan = { ...withPrefixes(given, readable?.(prefix)), ...range, withDead, awaitHints }
     if (method === 'scan-by-key') return this.pageByKey(view, scan, deadlineMs)
@@ -293,36 +308,12 @@ export class Scanner {
     deadlineMs: number,
   ): Promise<Asked> {
     const failed = new Map<number, unknown>()
-    const hedge = new ScanHedge(this.timing.timers)
-    const level = ConsistencyLevel[scan.level]
     // In the order of keys, the cursor's partition is always 0, so `scan.first` applies.
-    const first = Math.max(question.from.partition, scan.first)
+    const span = { first: Math.max(question.from.partition, scan.first), end: question.to }
     let asked = scan
     for (;;) {
-      const { assignments, moving } = assignReplicas(view, level, first, question.to, failed)
-      const requests = [...assignments].flatMap(([member, partitions]) => {
-        const request = requestOf(view, asked, question, partitions)
-        return forEachPrefix(request, scan.prefixes).map((each) => ({ member, request: each }))
-      })
-      const pending = new Set(requests)
-      const asking = requests.map((each) =>
-        this.askMember(view, each.member, question.method, each.request, deadlineMs).finally(() =>
-          pending.delete(each),
-        ),
-      )
-      const answers = await hedge.wait(
-        view,
-        Promise.allSettled(asking),
-        () => Array.from(pending, ({ member }) => member),
-        () => [...assignReplicas(view, level, first, question.to, failed).assignments.keys()],
-      )
-      if (answers === undefined) continue
-      const pages: PackedPage[] = []
-      for (const [i, answer] of answers.entries()) {
-        if (answer.status === 'fulfilled') pages.push(answer.value)
-        else failed.set(requests[i]!.member, answer.reason)
-      }
-      if (pages.length < answers.length) continue
+      const gathered = await this.gather(view, asked, question, span, failed, deadlineMs)
+      const { pages, partitions, moving } = gathered
       if (scan.awaitHints !== undefined && pages.some(hasSerialCell)) {
         await scan.awaitHints(deadlineMs)
         scan.awaitHints = undefined
@@ -354,8 +345,79 @@ export class Scanner {
       })
       const end = { next: last ?? frontier, isFull: last !== undefined }
       if (scan.isInternal !== true) return end
-      const partitions = requests.map(({ request }) => request.partitions)
       return { ...end, disputed: findDisputedPartitions(pages, partitions, frontier) }
+    }
+  }
+
+  /**
+   * Returns the pages of enough replicas for each partition of `span`. A damaged block fails its
+   * replica's whole request. So if damage leaves too few replicas, each half of the span is asked
+   * for by itself: the replicas may be damaged in different partitions.
+   */
+  private async gather(
+    view: ClusterView,
+    scan: Scan,
+    question: Question,
+    { first, end }: PartitionSpan,
+    failed: Map<number, unknown>,
+    deadlineMs: number,
+  ): Promise<Gathered> {
+    try {
+      return await this.askReplicas(view, scan, question, { first, end }, failed, deadlineMs)
+    } catch (error) {
+      const undamaged = [...failed].filter(([, why]) => !isDamage(why))
+      if (end - first < 2 || undamaged.length === failed.size) throw error
+      const half = (span: PartitionSpan) =>
+        this.gather(view, scan, question, span, new Map(undamaged), deadlineMs)
+      const middle = (first + end) >>> 1
+      const low = await half({ first, end: middle })
+      if (question.method === 'page' && frontierOf(low.pages) !== undefined) return low
+      const high = await half({ first: middle, end })
+      return {
+        pages: [...low.pages, ...high.pages],
+        partitions: [...low.partitions, ...high.partitions],
+        moving: [...low.moving, ...high.moving],
+      }
+    }
+  }
+
+  /** Asks other replicas in place of slow or failing ones, and adds the latter to `failed`. */
+  private async askReplicas(
+    view: ClusterView,
+    scan: Scan,
+    question: Question,
+    { first, end }: PartitionSpan,
+    failed: Map<number, unknown>,
+    deadlineMs: number,
+  ): Promise<Gathered> {
+    const hedge = new ScanHedge(this.timing.timers)
+    const assign = () => assignReplicas(view, ConsistencyLevel[scan.level], first, end, failed)
+    for (;;) {
+      const { assignments, moving } = assign()
+      const requests = [...assignments].flatMap(([member, partitions]) => {
+        const request = requestOf(view, scan, question, partitions)
+        return forEachPrefix(request, scan.prefixes).map((each) => ({ member, request: each }))
+      })
+      const pending = new Set(requests)
+      const asking = requests.map((each) =>
+        this.askMember(view, each.member, question.method, each.request, deadlineMs).finally(() =>
+          pending.delete(each),
+        ),
+      )
+      const answers = await hedge.wait(
+        view,
+        Promise.allSettled(asking),
+        () => Array.from(pending, ({ member }) => member),
+        () => [...assign().assignments.keys()],
+      )
+      if (answers === undefined) continue
+      const pages: PackedPage[] = []
+      for (const [i, answer] of answers.entries()) {
+        if (answer.status === 'fulfilled') pages.push(answer.value)
+        else failed.set(requests[i]!.member, answer.reason)
+      }
+      if (pages.length < answers.length) continue
+      return { pages, partitions: requests.map(({ request }) => request.partitions), moving }
     }
   }
 
@@ -438,10 +500,21 @@ export class Scanner {
   }
 }
 
+function isDamage(error: unknown): boolean {
+  return (error as CassioError).code === 'CASSIO_CORRUPT'
+}
+
 /** Divides `wanted` cells among replicas, in proportion to their part of `all` partitions. */
 function shareOf(wanted: number, all: number): Question['limitOf'] {
   return (partitions) =>
     Math.min(wanted, Math.ceil((wanted * SHARE_SLACK * partitions) / all) + SHARE_SLACK_CELLS)
+}
+
+/** Extends a keyspace's `prefix` by what `from` and `to` share, which may be a whole hash tag. */
+function longestPrefix(prefix: Buffer, { from, to }: ScanParams): Buffer {
+  if (from === undefined || !isKeyspaceKey(prefix)) return prefix
+  const shared = commonPrefix(from, to)
+  return prefix.equals(shared.subarray(0, prefix.length)) ? shared : prefix
 }
 
 function withPrefixes(
