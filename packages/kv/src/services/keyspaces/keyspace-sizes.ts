@@ -126,15 +126,20 @@ export class KeyspaceSizes {
     this.gossiped = this.sharesOf(this.limited.filter(matters).map(({ id }) => id))
   }
 
-  /** The size of each keyspace by its id, from the shares of the members that answer. */
-  async ofAll(): Promise<ReadonlyMap<number, number>> {
+  /**
+   * The size of each keyspace by its id, from the shares of the members that answer. If a member is
+   * lost meanwhile, the others take over its partitions, and are asked once more.
+   */
+  async ofAll(mayRepeat = true): Promise<ReadonlyMap<number, number>> {
     const view = this.parts.view()
     const ask = (seat: number) =>
       seat === view.ownIndex
         ? this.measureShares()
         : this.parts.calls.call(view.peers[seat], 'keyspace-sizes', null, ANSWER_MS)
     const live = view.everyone.filter((seat) => view.isLive(seat))
-    return sumOf(await Promise.all(live.map((seat) => ask(seat).catch(() => undefined))))
+    const shares = await Promise.all(live.map((seat) => ask(seat).catch(() => undefined)))
+    const hasLostMember = live.some((seat) => !view.isLive(seat))
+    return hasLostMember && mayRepeat ? this.ofAll(false) : sumOf(shares)
   }
 
   /** This node's shares of all keyspaces. Calls at the same time share the work. */

@@ -206,3 +206,14 @@ it.each([4, 8])('keyspaces: a scan of a hash tag among %d nodes: 6 messages', as
   ).toHaveLength(4)
   await close()
 })
+
+it('keyspaces: a node falls silent while sizes are listed: its share is not left out', async () => {
+  const { cluster, client, run, close } = await startWorld()
+  const entries = Array.from({ length: 30 }, (_, i) => [`key ${i}`, 'value'] as const)
+  await run(client.setMany(entries, { consistency: 'ALL' }))
+  const before = await run(client.keyspaces.list({ sizes: true }))
+  cluster.pause(1)
+  expect(await run(client.keyspaces.list({ sizes: true }))).toEqual(before)
+  cluster.resume(1)
+  await close()
+})
