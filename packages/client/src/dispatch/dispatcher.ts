@@ -403,6 +403,11 @@ export class Dispatcher implements PoolOwner, OrderOwner {
       const momentMs = Math.max(keyFloorMs + 1, this.pool.stampFloor(nowMs) - ID_TIME_MARGIN_MS)
       nameOperation(operation.body, momentMs, operation.mayBeApplied, this.ports.random)
       if (operation.follows !== undefined) namePredecessor(operation.body, operation.follows?.body)
+    } else if (!operation.isWrite && operation.hasOneAttempt) {
+      // A repeated touch says when it began, so that it does not expire a later value.
+      const { params } = operation.body as { params: { sinceMs?: number } }
+      if (!operation.mayBeApplied) operation.sinceMs = hybridSince(connection.hybrid)
+      else params.sinceMs = operation.sinceMs
     }
     if (leftMs >= attemptTimeoutMs) operation.hasFullAttempt = true
     if (sentCount === 0) this.budget.earn()

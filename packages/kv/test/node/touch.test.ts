@@ -1,4 +1,4 @@
-import { connectClient, withCluster } from './support'
+import { connectClient, failure, withCluster } from './support'
 
 describe('touch', () => {
   it('touch: a new time to live, or none: the value and its type stay', async () => {
@@ -48,6 +48,41 @@ describe('touch', () => {
       })
     },
   )
+
+  it('touch: its answer is lost: the repeat does not expire a later value', async () => {
+    await withCluster({ nodes: 1, seed: 1 }, async (cluster) => {
+      const { simulation } = cluster
+      const client = await connectClient(cluster)
+      const other = await connectClient(cluster, { name: 'other' })
+      await cluster.run(async () => {
+        await client.set('replaced', 'old')
+        await client.set('kept', 'old')
+        simulation.setLink({ bytesPerMs: 0.01 }, 'node-0', 'client')
+        const replaced = failure(client.touch('replaced', { expiresAtMs: 1 }))
+        const kept = client.touch('kept', { ttlMs: 60_000 })
+        await simulation.sleep(50)
+        expect(await other.has('replaced')).toBe(false)
+        await other.set('replaced', 'new')
+        simulation.setLink({ bytesPerMs: 100_000 }, 'node-0', 'client')
+        simulation.resetConnections('client', 'node-0')
+        expect(await kept).toBe(true)
+        expect(await replaced).toMatchObject({ applied: 'unknown', isFinal: true })
+        expect(await other.get('replaced')).toBe('new')
+      })
+    })
+  })
+
+  it('touch: a value above a lowered limit: its expiry changes', async () => {
+    await withCluster({ nodes: 1, seed: 1 }, async (cluster) => {
+      const writer = await connectClient(cluster)
+      await cluster.run(writer.set('k', Buffer.alloc(200_000), { ttlMs: 60_000 }))
+      cluster.kill(0)
+      await cluster.run(cluster.restart(0, { valueBytesMax: 100_000 }))
+      const client = await connectClient(cluster)
+      expect(await cluster.run(client.touch('k', { ttlMs: Infinity }))).toBe(true)
+      expect(await cluster.run(client.ttl('k'))).toBe(Infinity)
+    })
+  })
 
   it('touch: an invalid time or option: refused before it is sent', async () => {
     await withCluster({ nodes: 1, seed: 1 }, async (cluster) => {

@@ -2,6 +2,7 @@ import {
   CassioError,
   ConsistencyLevel,
   EXPIRY_MS_MAX,
+  stampMs,
   type TouchParams,
   type TouchResult,
 } from '@cassiopeia/protocol'
@@ -12,6 +13,9 @@ import type { KeyService } from '../../services/keys/key-service'
  * Changes or removes the expiry of a key, and keeps its value. This is the SDK's `touch`. It uses
  * `KeyService.update`, so concurrent writes are not lost.
  *
+ * A repeated call does not shorten the life of a value that was written since its first attempt.
+ * That value may be the work of a client that has seen the first attempt's effect.
+ *
  * @throws CassioError as reads and writes do.
  */
 export async function touch(
@@ -21,7 +25,7 @@ export async function touch(
   deadlineMs: number,
 ): Promise<TouchResult> {
   const key = parseKey(params)
-  const { level, ttlMs, expiresAtMs } = params as Partial<TouchParams>
+  const { level, ttlMs, expiresAtMs, sinceMs } = params as Partial<TouchParams>
   const isTime = (ms: unknown) => ms === undefined || (Number.isInteger(ms) && Number(ms) > 0)
   if (!Object.hasOwn(ConsistencyLevel, String(level)) || !isTime(ttlMs) || !isTime(expiresAtMs)) {
     throw new CassioError('CASSIO_INVALID', 'the request names no level, or no time')
@@ -33,6 +37,16 @@ export async function touch(
     key,
     (value) => {
       if (value === undefined) return { reply: false }
+      const isShorter = (expiryMs || Infinity) < (value.expiryMs || Infinity)
+      if (isShorter && sinceMs !== undefined && mayBeSince(value.stamp, sinceMs)) {
+        const message = 'the key has changed, and an earlier attempt may have been carried out'
+        const advice = 'Read the key, and touch it again if it is the value that you meant.'
+        throw new CassioError('CASSIO_TIMEOUT', message, {
+          applied: 'unknown',
+          isFinal: true,
+          advice,
+        })
+      }
       if (isExpired) return { next: null, reply: true }
       return value.expiryMs === expiryMs
         ? { reply: true }
@@ -41,4 +55,9 @@ export async function touch(
     { level: ConsistencyLevel[level!], mayRace: true, mayBeIdle: true, deadlineMs },
   )
   return { found }
+}
+
+/** The stamp is empty if the same transaction has changed the key: see `FoundValue`. */
+function mayBeSince(stamp: Buffer, sinceMs: number): boolean {
+  return stamp.length === 0 || stampMs(stamp, 0) >= sinceMs
 }

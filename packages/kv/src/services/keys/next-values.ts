@@ -93,7 +93,10 @@ export class NextValues {
       return next instanceof HeaderValue ? next : new HeaderValue(header, next.expiryMs)
     }
     const large = this.isTooLarge(key, next, found) ? this.enlarged(key, next, elements) : undefined
-    if (large === undefined) checkSizes(key, next.bytes, next.kind, this.parts.valueBytesMax)
+    // A value that is kept may be larger than the limit, which may have been lowered since.
+    if (large === undefined && next.bytes !== found?.bytes) {
+      checkSizes(key, next.bytes, next.kind, this.parts.valueBytesMax)
+    }
     return large ?? next
   }
 
