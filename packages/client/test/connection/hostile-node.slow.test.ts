@@ -179,6 +179,20 @@ describe('client: a hostile node', () => {
     expect(node.sessions).toHaveLength(2)
   })
 
+  it('client: a large frame arrives slowly but steadily: the connection stays', async () => {
+    const world = await World.make({ nodes: ['n1'] })
+    await world.connected({ contactPoints: ['n1:9000'] })
+    const { sessions } = world.node('n1')
+    const header = Buffer.alloc(12)
+    header.writeUInt32BE(1_000_000, 0)
+    sessions[0]!.connection.write(header)
+    for (let second = 0; second < 15; second += 1) {
+      sessions[0]!.connection.write(Buffer.alloc(50_000))
+      await world.simulation.advance(1_000)
+    }
+    expect(sessions).toHaveLength(1)
+  })
+
   it('client: random bytes at every moment: never an exception, never a hang', async () => {
     for (let seed = 1; seed <= 30; seed += 1) {
       const world = await World.make({ seed })
