@@ -14,8 +14,9 @@ export const WINDOW_HINTS_MAX = 256
 export const WINDOW_BYTES_MAX = 1024 * 1024
 /** The window for another datacenter is this many times larger, because answers take longer. */
 const REMOTE_WINDOW_FACTOR = 4
-/** A hint without an answer is sent again after this time. */
+/** A hint without an answer is sent again after this time, plus the window's travel time. */
 const ANSWER_TIMEOUT_MS = 5_000
+const SLOW_LINK_BYTES_PER_MS = 100
 const BACKOFF_MIN_MS = 50
 const BACKOFF_MAX_MS = 5_000
 /** If reading a hint file fails this many times in a row, the rest of the file is skipped. */
@@ -109,7 +110,8 @@ export class HintReplay implements HintSender {
 
   /** Called regularly. Resends hints without an answer, and drops those that are too old. */
   tick(): void {
-    const lateMs = this.parts.ports.clock.monotonicMs() - ANSWER_TIMEOUT_MS
+    const travelMs = this.windowBytes / SLOW_LINK_BYTES_PER_MS
+    const lateMs = this.parts.ports.clock.monotonicMs() - ANSWER_TIMEOUT_MS - travelMs
     if (this.inFlight > 0 && this.recall(lateMs) > 0) this.startPause(false)
     this.pump()
   }

@@ -21,8 +21,8 @@ import { DATACENTER_ID_PREFIX, hintIdsOf } from './missed-writes'
  * the slots from this value upwards. Lower slots belong to the coordinator's operations.
  */
 const FIRST_SLOT = 2 ** 31
-/** The time that a replica has to write a hint. */
-const HINT_MS = 5_000
+/** The time that a hint has to reach its replica. A whole window of hints may be ahead of it. */
+const HINT_MS = 60_000
 /**
  * No hint goes to another datacenter while this many bytes are queued on the link. The writes of
  * clients have a higher limit, so they have priority on a slow link.
