@@ -7,6 +7,7 @@ import {
   cellFlags,
   cellKey,
   cellSize,
+  ERROR_CODES,
   invariant,
   isExpired,
   isLocked,
@@ -513,9 +514,13 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
       const hasFailed = !core.hasAnswered(replica) && !mayAnswer && isIn(counted, replica)
       return hasFailed ? [replicaCause(view, member, undefined)] : []
     })
-    const what = core.isRepairing ? 'hold the newest version' : 'answered the read'
+    // The refusal is not among the causes, or clients would not wait for a replica that is down.
+    const refusal = core.isRepairRefused ? core.repairRefusal : undefined
+    const why = refusal === undefined ? '' : `; ${refusal.node} cannot store it: ${refusal.message}`
+    const advice = refusal && causes.length === 0 && { advice: ERROR_CODES[refusal.code] }
+    const what = core.isRepairing ? `hold the newest version${why}` : 'answered the read'
     const cause = core.isExpired ? 'CASSIO_TIMEOUT' : code
-    this.fail(read, shortfall(cause, what, core.received, required, { causes }))
+    this.fail(read, shortfall(cause, what, core.received, required, { causes, ...advice }))
   }
 
   private fail(read: ReadOperation, error: CassioError): void {

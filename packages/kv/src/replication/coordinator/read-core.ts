@@ -3,6 +3,7 @@ import {
   compareStamps,
   copyBytes,
   invariant,
+  type NodeCause,
   type RowQuorum,
   reconcile,
   VOTE_BYTES,
@@ -80,6 +81,8 @@ export class ReadCore {
   isExpired = false
   /** A replica has refused a repair: see `isLastingRefusal`. */
   isRepairRefused = false
+  /** Which replica that was, and why. Valid only while `isRepairRefused`. */
+  repairRefusal: NodeCause | undefined = undefined
   /** The replicas that are not asked for their votes. They may still confirm a repair. */
   excluded = 0
   private phase: number = Phase.vote

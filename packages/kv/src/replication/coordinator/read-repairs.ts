@@ -15,7 +15,7 @@ import { quorumOf } from '../../cluster/topology/cluster-view'
 import { avoidsHome, includesMajority } from '../../cluster/topology/row-levels'
 import { writeRefusal, writtenOutcome } from '../replica/outcomes'
 import { sendRepair } from '../replica/replica-channel'
-import type { Coordination } from './coordination'
+import { type Coordination, replicaCause } from './coordination'
 import { ReadOperation, serialOf, slotOf, ticketOf } from './operation'
 import { isIn, type ReadStep } from './read-core'
 import { chooseRepaired, excludedAfterRepair, isLastingRefusal } from './read-replicas'
@@ -64,7 +64,10 @@ export class ReadRepairs implements WriteSink {
       return
     }
     if (outcome === ReplicaOutcome.staleMap) core.isOutdated = true
-    if (isLastingRefusal(outcome)) core.isRepairRefused = true
+    if (isLastingRefusal(outcome)) {
+      core.isRepairRefused = true
+      core.repairRefusal = replicaCause(read.view, read.members[replica]!, outcome)
+    }
     this.reads.perform(read, isRefusal(outcome) ? core.onLost(replica) : core.onHolds(replica))
   }
 
