@@ -43,7 +43,9 @@ describe('node', () => {
     await expect(cluster.run(client.set('a', 'new', { consistency: 'ONE' }))).rejects.toMatchObject(
       refused,
     )
-    await cluster.run(client.del('a'))
+    // The delete waits for the first set, and must not share the fate of the second.
+    const calls = [client.set('a', 1), client.del('a'), client.set('a', 2)]
+    expect((await cluster.run(Promise.allSettled(calls)))[1]!.status).toBe('fulfilled')
     await cluster.run(client.del('b', { consistency: 'ALL' }))
     expect(await cluster.run(client.getMany(keys, level))).toEqual([
       undefined,
@@ -80,7 +82,10 @@ describe('node', () => {
       expect(await readAll()).toEqual(new Array(3).fill(['old', null, 'acked']))
     }
     // A write at ONE may be on the first node alone, and a read at ALL must not miss it.
-    expect(await codeOf(client.get('new', { consistency: 'ALL' }))).toBe('CASSIO_UNAVAILABLE')
+    expect(await cluster.run(failure(client.get('new', { consistency: 'ALL' })))).toMatchObject({
+      code: 'CASSIO_UNAVAILABLE',
+      message: expect.stringContaining("the replica's disk is full"),
+    })
     // Without the second node, the third must not answer alone: it lacks the acknowledged write.
     cluster.kill(1)
     expect(await codeOf(client.get('acked'))).toBe('CASSIO_UNAVAILABLE')

@@ -8,7 +8,7 @@ import { chain, mayChain } from './chained-writes'
 import type { DeferredWrites } from './deferred-writes'
 import { laneOfKey, laneOfRequest, transactionOf, useOf } from './key-use'
 import { CHAIN_MAX, CLAIMED, type Claimant, GIVEN_UP, Hold, KeyLane } from './lane'
-import { hasTimestamp, haveEqualTerms, isReplaceable } from './merged-writes'
+import { hasTimestamp, haveEqualTerms, isDelete, isReplaceable } from './merged-writes'
 
 /** The size of the table of lone writes; a power of two, well above the usual writes in flight. */
 const SLOTS = 4_096
@@ -381,11 +381,12 @@ function quietAtMs({ strays }: Lane): number {
 
 /** Removes the writes that go with `first` from the queue. Reads stay, and follow the group. */
 function takeGroup(
-  { queue }: Lane,
+  lane: Lane,
   first: Operation,
   sizeMax: number,
   joins: (write: Operation) => boolean,
 ): Operation[] {
+  const { queue } = lane
   const group = [first]
   if (queue.length === 0 || !joins(first)) return group
   const skipped: Operation[] = []
@@ -397,6 +398,9 @@ function takeGroup(
     else break
     count += 1
   }
+  // Full disks and quotas refuse a set but not a delete, so no set is sent in place of a delete.
+  const size = group.findLastIndex(isDelete) + 1
+  if (size > 0 && size < group.length) return takeGroup(lane, first, size, joins)
   queue.splice(0, count, ...skipped)
   return group
 }

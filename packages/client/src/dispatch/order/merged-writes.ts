@@ -3,6 +3,7 @@ import {
   CellFlag,
   cellFlags,
   errorToWire,
+  isTombstone,
   MessageType,
   type TouchParams,
 } from '@cassiopeia/protocol'
@@ -22,6 +23,10 @@ export function isReplaceable(body: Body): boolean {
   if (body.type !== MessageType.CALL) return !hasTimestamp(body)
   // An expiry in the past deletes the value.
   return body.method === 'touch' && (body.params as TouchParams).expiresAtMs === undefined
+}
+
+export function isDelete({ body }: Operation): boolean {
+  return body.type === MessageType.PUT && isTombstone(body.bytes, 0)
 }
 
 export function haveEqualTerms(one: Operation, other: Operation): boolean {
