@@ -29,7 +29,7 @@ import type { SortedSetHandle } from './collections/sorted-set-handle'
 import type { KeyLocation } from './connection/cluster-view'
 import { AnswerShape, type Entry, type WriteReceipt } from './dispatch/answers'
 import { explainUnsupported } from './failures'
-import { type DeletionReport, runAll } from './keys/batch'
+import { copyOptions, type DeletionReport, runAll } from './keys/batch'
 import { deleteByPrefix } from './keys/delete-prefix'
 import { type ItemsOptions, type ItemsPage, itemsOf, readPages } from './keys/items'
 import { encodeBound, encodeKey, type Key } from './keys/keys'
@@ -389,7 +389,8 @@ export abstract class KeyValueClient {
    * const [first, second] = await client.getMany<string>(['pet:3', 'pet:4'])
    */
   getMany<T = unknown>(keys: Iterable<Key>, options?: ValueOptions): Promise<(T | undefined)[]> {
-    return this.runAll(keys, listOf, (key) => this.get<T>(key, options))
+    const terms = copyOptions(options)
+    return this.runAll(keys, listOf, (key) => this.get<T>(key, terms))
   }
 
   /**
@@ -406,10 +407,11 @@ export abstract class KeyValueClient {
     entries: Iterable<readonly [Key, unknown]>,
     options?: WriteOptions,
   ): Promise<WriteReceipt[]> {
+    const terms = copyOptions(options)
     return this.runAll(
       entries,
       pairsOf,
-      ([key, value]) => this.set(key, value, options),
+      ([key, value]) => this.set(key, value, terms),
       ([key]) => key,
     )
   }
@@ -420,10 +422,11 @@ export abstract class KeyValueClient {
    * await client.delMany(['pet:3', 'pet:4'])
    */
   delMany(keys: Iterable<Key>, options?: DeleteOptions): Promise<WriteReceipt[]> {
+    const terms = copyOptions(options)
     return this.runAll(
       keys,
       listOf,
-      (key) => this.del(key, options),
+      (key) => this.del(key, terms),
       (key) => key,
     )
   }

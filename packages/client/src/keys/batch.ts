@@ -79,6 +79,12 @@ export async function runAll<I, T>(
   return settled.map((each) => (each as { value: T }).value)
 }
 
+/** A batch reads its options for each item, and the caller may have changed them by then. */
+export function copyOptions<Options>(options: Options): Options {
+  if (typeof options !== 'object' || options === null) return options
+  return Object.create(Object.getPrototypeOf(options), Object.getOwnPropertyDescriptors(options))
+}
+
 function batchError(settled: readonly Settled<unknown>[], isRead: boolean): unknown {
   const count = settled.length
   const failures: unknown[] = []

@@ -35,6 +35,16 @@ test('sdk: text or a flat list in place of pairs: refused, and nothing is writte
     }
   }))
 
+test('sdk: the options are changed while a batch runs: all its writes keep the first ones', () =>
+  cluster.run(async () => {
+    const options: { ttlMs?: number } = {}
+    const keys = Array.from({ length: 200 }, (_, i) => `lasting:${i}`)
+    const written = client.setMany(new Map(keys.map((key) => [key, 1])), options)
+    options.ttlMs = 60_000
+    await written
+    expect(await client.ttl(keys.at(-1)!)).toBe(Number.POSITIVE_INFINITY)
+  }))
+
 test('a node or a store: text or a list in place of options: one complaint', async () => {
   for (const wrong of ['127.0.0.1:9000', ['127.0.0.1:9000']] as never[]) {
     await expect(startNode(wrong)).rejects.toThrow(/not text or a list$/)
