@@ -49,6 +49,7 @@ import { KeyOrder, type OrderOwner } from './order/key-order'
 import { commandOf } from './order/key-use'
 import type { Hold } from './order/lane'
 import { answerFor, copyOf, errorFor } from './order/merged-writes'
+import { makeWayError, nextCheckMs } from './order/stuck-writes'
 import { givesUp } from './overdue-policy'
 import {
   ATTEMPT_GRACE_MS,
@@ -238,7 +239,7 @@ export class Dispatcher implements PoolOwner, OrderOwner {
     operation.hold = submission.hold
     this.admission.count(operation)
     if (this.order.enter(operation)) this.start(operation, nowMs)
-    else this.wait(operation, 'key', operation.deadlineMs, nowMs)
+    else this.wait(operation, 'key', nextCheckMs(operation, nowMs), nowMs)
     return promise as Promise<T>
   }
 
@@ -801,7 +802,8 @@ export class Dispatcher implements PoolOwner, OrderOwner {
    * is nearly up.
    */
   private wakeWaiting(operation: Operation, nowMs: number): void {
-    if (operation.body.type !== MessageType.CALL && operation.weight === 0)
+    if (operation.waiting === 'key') this.endStuckWrites(operation, nowMs)
+    else if (operation.body.type !== MessageType.CALL && operation.weight === 0)
       this.admit(operation, nowMs)
     else if (operation.waiting !== 'window') this.dispatch(operation, nowMs)
     else if (operation.isInBurst || operation.isShortOfReplicas)
@@ -809,6 +811,17 @@ export class Dispatcher implements PoolOwner, OrderOwner {
     else if (nowMs - this.answeredAtMs <= STALL_MS && this.admission.isCrowded(operation)) {
       this.fail(operation, heldBackError(operation))
     } else operation.resumeMs = nowMs + STALL_MS
+  }
+
+  /** Fails the earlier writes of the key that need more replicas than there are. */
+  private endStuckWrites(waiter: Operation, nowMs: number): void {
+    waiter.resumeMs = nextCheckMs(waiter, nowMs)
+    for (const earlier of waiter.lanes![0]!.running) {
+      const write = earlier.carrier ?? earlier
+      const error = this.view && makeWayError(write, waiter, this.view, nowMs)
+      if (error === undefined || earlier.number > waiter.number) return
+      this.fail(write, error)
+    }
   }
 
   private wakeWrite(operation: Operation, attempt: Attempt, nowMs: number): void {

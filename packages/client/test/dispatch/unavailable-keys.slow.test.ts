@@ -27,3 +27,34 @@ it('client: first reads or large writes of keys without a quorum: the other keys
   await cluster.run(client.disconnect())
   await cluster.close()
 })
+
+it('client: a write at ALL lacks a replica: later calls that need fewer are served', async () => {
+  const node = { partitionBits: 10, antiEntropy: false }
+  const cluster = await startCluster({ simulated: true, seed: chooseSeed(), node })
+  const { contactPoints } = cluster
+  const client = new CassioClient({ contactPoints, ports: cluster.clientPorts() })
+  const setAll = (key: string) =>
+    client.set(key, 'all', { consistency: 'ALL' }).then(
+      () => 'written',
+      ({ applied }) => applied,
+    )
+  await cluster.run(client.connect())
+  await cluster.advance(1_000)
+  cluster.pause(2)
+  const silent = [setAll('silent'), client.get('silent', { timeoutMs: 2_000 })]
+  expect(await cluster.run(Promise.all(silent))).toEqual(['unknown', 'all'])
+
+  cluster.kill(2)
+  await cluster.advance(3_000)
+  const quick = { timeoutMs: 1_000 }
+  const dead = [setAll('dead'), setAll('dead'), setAll('dead'), client.set('dead', 'last', quick)]
+  expect(await cluster.run(Promise.all(dead))).toMatchObject(['none', 'none', 'none', {}])
+
+  // A call that needs as many replicas lets the write wait for the node.
+  const patient = Promise.all([setAll('dead'), client.get('dead', { consistency: 'ALL' })])
+  await cluster.advance(500)
+  await cluster.run(cluster.restart(2))
+  expect(await cluster.run(patient)).toEqual(['written', 'all'])
+  await cluster.run(client.disconnect())
+  await cluster.close()
+})
