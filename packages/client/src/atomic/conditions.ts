@@ -22,7 +22,9 @@ const NAMES = ['ifAbsent', 'ifPresent', 'ifStamp'] as const
  * @throws TypeError or RangeError for conditions that are wrong or cannot be combined.
  */
 export function conditionOf(options: WriteOptions & DeleteOptions): SerialCondition | undefined {
-  const given = NAMES.filter((name) => options[name] !== undefined && options[name] !== false)
+  const given = NAMES.filter((name) =>
+    name === 'ifStamp' ? options[name] !== undefined : options[name],
+  )
   const { ifStamp, fence } = options
   for (const name of ['ifStamp', 'fence'] as const) {
     if (!(name in options) || options[name] !== undefined) continue
@@ -38,7 +40,7 @@ export function conditionOf(options: WriteOptions & DeleteOptions): SerialCondit
   }
   return {
     ...(ifStamp !== undefined && { stamp: stampDigits(ifStamp) }),
-    ...(given.length > 0 && ifStamp === undefined && { isThere: options.ifPresent === true }),
+    ...(given.length > 0 && ifStamp === undefined && { isThere: given[0] === 'ifPresent' }),
     ...(fence !== undefined && { fence: fenceDigits(fence) }),
   }
 }

@@ -35,6 +35,15 @@ test('sdk: text or a flat list in place of pairs: refused, and nothing is writte
     }
   }))
 
+test('sdk: a condition is not a boolean: it counts as true or false, never as the opposite', () =>
+  cluster.run(async () => {
+    const set = (options: object) => client.set('truthy', 1, options)
+    expect((await set({ ifPresent: 1 })).applied).toBe(false)
+    expect((await set({ ifAbsent: 1, ifPresent: null })).applied).toBe(true)
+    expect((await set({ ifPresent: 'yes' })).applied).toBe(true)
+    expect((await set({ ifPresent: null })).applied).toBeUndefined()
+  }))
+
 test('sdk: the options are changed while a batch runs: all its writes keep the first ones', () =>
   cluster.run(async () => {
     const options: { ttlMs?: number } = {}
