@@ -112,6 +112,10 @@ export class RespConnection
     return this.reader.assembling && !this.isHeld
   }
 
+  get arrivedBytes(): number {
+    return this.reader.heldBytes
+  }
+
   get messages(): number {
     return this.reader.requests
   }

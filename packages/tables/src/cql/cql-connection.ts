@@ -74,6 +74,7 @@ export class CqlConnection implements InboundConnection, InputHolder, OutputHold
   isEnding = false
   paused = false
   messages = 0
+  arrivedBytes = 0
   /** The requests that have begun, and are not answered. */
   inFlight = 0
   /** A statement sets this if its beginning has taken only microseconds. */
@@ -149,6 +150,7 @@ export class CqlConnection implements InboundConnection, InputHolder, OutputHold
   receive(chunk: Buffer): void {
     if (this.closed) return
     this.activeMs = this.node.transport.time.refresh()
+    this.arrivedBytes += chunk.length
     this.reader.bodyBytesMax = this.bodyBytesMax
     if (this.segments === undefined) this.reader.push(chunk)
     else this.segments.push(chunk)

@@ -353,7 +353,7 @@ export interface NodeOptions {
   readonly answerBytesMax?: number | undefined
   /** Milliseconds for a handshake, once it has begun. 10 to 600,000; default 5,000. */
   readonly handshakeTimeoutMs?: number | undefined
-  /** Milliseconds for a frame to arrive completely. 10 to 600,000; default 10,000. */
+  /** Milliseconds for a frame to arrive, or to grow by 64 KiB. 10 to 600,000; default 10,000. */
   readonly frameTimeoutMs?: number | undefined
   /** Milliseconds to serve a request by the Redis protocol or CQL. 1 to 600,000; default 5,000. */
   readonly respTimeoutMs?: number | undefined
@@ -789,7 +789,7 @@ export const NODE_OPTION_TABLE: OptionTable<CurrentOptions> = Object.freeze({
     600_000,
     'Milliseconds for a handshake, once it has begun.',
   ),
-  frameTimeoutMs: integer(10_000, 10, 600_000, 'Milliseconds for a frame to arrive completely.'),
+  frameTimeoutMs: integer(10_000, 10, 600_000, 'Milliseconds for a frame, or 64 KiB of it.'),
   respTimeoutMs: integer(
     5_000,
     1,

@@ -23,6 +23,8 @@ import type { Progress } from './progress-watch'
  * refusal can always be sent.
  */
 const VALUES_SHARE = 7 / 8
+/** How often a client gets a sign of life while its frame arrives. It waits 10 s for one. */
+const SIGN_OF_LIFE_MS = 2_000
 
 /** Messages whose buffer is valid during the call only: see `LinkOwner`. */
 const BORROWED_TYPES: ReadonlySet<number> = new Set([
@@ -81,6 +83,7 @@ export class Link implements InputHolder, OutputHolder, Progress {
   /** This node's lag. Set on accepted links whose caller knows the message LAG. */
   lag: { readonly lagMs: number } | undefined
   private sentLagMs = 0
+  private signOfLifeMs = 0
   /** The link's part of the node's memory for answers. Only links of clients have one. */
   private share: OutputShare | undefined
   /** The link's part of the node's memory for large requests. Only links of clients have one. */
@@ -126,6 +129,10 @@ export class Link implements InputHolder, OutputHolder, Progress {
     return this.reader.frames
   }
 
+  get arrivedBytes(): number {
+    return this.reader.arrivedBytes
+  }
+
   /** Whether this side has stopped reading. */
   get paused(): boolean {
     return this.pausedForInput || this.isFull || this.input?.isWaiting === true
@@ -166,6 +173,7 @@ export class Link implements InputHolder, OutputHolder, Progress {
     if (this.traffic !== undefined) this.traffic.receivedBytes += chunk.length
     if (this.lag !== undefined && this.lag.lagMs !== this.sentLagMs) this.sendLag(this.lag.lagMs)
     this.reader.push(chunk)
+    if (this.input !== undefined && this.reader.assembling) this.showLife()
     this.input?.count(this.reader.arrivedBytes, 0)
     if (this.input?.isWaiting === true) this.updateReading()
     const fault = this.reader.fault
@@ -298,6 +306,14 @@ export class Link implements InputHolder, OutputHolder, Progress {
     if (this.closed) return
     this.shut()
     this.owner.onLinkClosed(error)
+  }
+
+  /** A client's PING waits behind its large frame. Clients ignore a PONG with the token 0. */
+  private showLife(): void {
+    const { nowMs } = this.time
+    if (nowMs - Math.max(this.lastReceivedMs, this.signOfLifeMs) < SIGN_OF_LIFE_MS) return
+    this.signOfLifeMs = nowMs
+    this.send(MessageType.PONG, Buffer.alloc(Pong.bytes))
   }
 
   /** The lag leaves with the answers to the caller's messages, so idle callers cost nothing. */

@@ -7,6 +7,8 @@ export interface Progress {
   /** Whether a message has partly arrived. `messages` counts the complete messages. */
   readonly assembling: boolean
   readonly messages: number
+  /** Grows while a message arrives. Without it, only complete messages count as progress. */
+  readonly arrivedBytes?: number
   /** Bytes that the other side has not read yet. */
   readonly outputBytes: number
   readonly connection: Pick<Connection, 'sentBytes'>
@@ -20,14 +22,17 @@ export interface Progress {
  * system may report progress only when a whole batch of output has been sent.
  */
 const STALLED_CHECKS_MAX = 6
+/** A message that grows by this much between two checks is on a slow link, and is not late. */
+const PROGRESS_BYTES = 64 * 1024
 
 /**
  * Checks a connection every `frameTimeoutMs`. An incoming message is late if it had begun by the
- * last check and is still incomplete, unless this side has stopped reading. A caller has stalled if
+ * last check and has hardly grown, unless this side has stopped reading. A caller has stalled if
  * it has read nothing for several checks, while the output is full or the connection is closed.
  */
 export class ProgressWatch {
   private messagesAtLastCheck = -1
+  private arrivedAtLastCheck = 0
   private sentAtLastCheck = -1
   private stalledChecks = 0
   private timer: Timer
@@ -62,10 +67,13 @@ export class ProgressWatch {
       this.onStalled()
       return
     }
-    if (!paused && assembling && messages === this.messagesAtLastCheck) {
+    const { arrivedBytes = 0 } = this.progress
+    const hasGrown = arrivedBytes >= this.arrivedAtLastCheck + PROGRESS_BYTES
+    if (!paused && assembling && !hasGrown && messages === this.messagesAtLastCheck) {
       this.onLate()
       return
     }
+    this.arrivedAtLastCheck = arrivedBytes
     this.sentAtLastCheck = sentBytes
     this.messagesAtLastCheck = assembling && !paused ? messages : -1
     this.timer = this.arm()
