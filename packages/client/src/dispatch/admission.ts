@@ -19,6 +19,13 @@ const BACKLOG_MIN = 128
 const STATEMENTS_MAX = 128
 /** A larger statement counts as several. */
 const STATEMENT_BYTES = 32 * 1024
+/** A larger atomic operation is bounded by its bytes, like a plain write. */
+const ATOMIC_BYTES_MAX = 64 * 1024
+
+/** Whether a call counts towards `inFlightBytesMax`. */
+export function isWeighed({ body, bytes }: Operation): boolean {
+  return body.type !== MessageType.CALL || bytes > ATOMIC_BYTES_MAX
+}
 
 export interface AdmissionSettings {
   readonly inFlightMax: number
@@ -96,15 +103,14 @@ export class Admission {
   enter(operation: Operation, sharers: number): boolean {
     const bytes = statementBytesOf(operation.body)
     if (bytes > 0) return this.statementWindow.enter(operation, Math.max(bytes, STATEMENT_BYTES))
-    return operation.isSerial
+    return this.windowOf(operation) === this.atomicWindow
       ? this.atomicWindow.enter(operation, Math.ceil(ATOMIC_WEIGHT / Math.max(1, sharers)))
       : this.window.enter(operation, this.weightOf(operation))
   }
 
   /** Takes an atomic operation, a read or a write out of its window, which it will enter again. */
   suspend(operation: Operation): void {
-    const window = operation.isSerial ? this.atomicWindow : this.window
-    window.leave(operation)
+    this.windowOf(operation).leave(operation)
   }
 
   leave(operation: Operation): void {
@@ -113,7 +119,7 @@ export class Admission {
     invariant(this.exemptCalls >= 0 && this.inFlight >= this.exemptCalls, 'a call leaves once')
     this.operations?.delete(operation)
     if (statementBytesOf(operation.body) > 0) this.statementWindow.leave(operation)
-    else (operation.isSerial ? this.atomicWindow : this.window).leave(operation)
+    else this.windowOf(operation).leave(operation)
     if (this.inFlight === 0) this.onIdle?.()
   }
 
@@ -123,8 +129,9 @@ export class Admission {
    * The later calls then come from the same callers, as in a `Promise.all` of tasks that read and
    * then write.
    */
-  isCrowded({ isSerial }: Operation): boolean {
-    if (isSerial) return this.atomicWindow.backlog > BACKLOG_MIN
+  isCrowded(operation: Operation): boolean {
+    if (this.windowOf(operation) === this.atomicWindow)
+      return this.atomicWindow.backlog > BACKLOG_MIN
     return this.window.backlog > BACKLOG_MIN && !this.window.first!.isInBurst
   }
 
@@ -141,8 +148,13 @@ export class Admission {
     })
   }
 
-  private weightOf({ body }: Operation): number {
-    if (body.type === MessageType.CALL) return 0
+  private windowOf(operation: Operation): ByteWindow<Operation> {
+    return operation.isSerial && !isWeighed(operation) ? this.atomicWindow : this.window
+  }
+
+  private weightOf(operation: Operation): number {
+    const { body } = operation
+    if (body.type === MessageType.CALL) return isWeighed(operation) ? operation.bytes : 0
     return body.type === MessageType.PUT ? body.bytes.length : this.window.usualAnswerBytes
   }
 }

@@ -17,6 +17,7 @@ import type { DeadlineLimit } from '../connection/fixed-deadline'
 import type { NodeConnection } from '../connection/node-connection'
 import type { PoolNode } from '../connection/pool-node'
 import type { Body, OutgoingRequest } from '../connection/request'
+import { valueBytesOf } from '../keys/values'
 import type { CallTrace } from '../tracing/call-trace'
 import type { AnswerShape } from './answers'
 import type { SizedCall } from './byte-window'
@@ -97,7 +98,7 @@ const WRITING_METHODS: ReadonlySet<ControlMethod> = new Set([
  * not be in flight together, because they would compete.
  */
 const ATOMIC_METHODS: ReadonlySet<ControlMethod> = new Set(['serial', 'lease-take', 'lease-write'])
-/** The assumed size of a control call. Control calls are few and small. */
+/** The assumed size of a control call, without the value of an atomic operation. */
 const CALL_BYTES = 1024
 
 /** Whether a request is exempt from `inFlightMax`: see `Admission.load`. */
@@ -121,6 +122,8 @@ export class Operation implements Scheduled, SizedCall, RoutableRequest<PoolNode
   /** The newest request in flight; `older` leads to the others. Writes have at most one. */
   newest: Attempt | undefined
   sentCount = 0
+  /** How many attempts lacked replicas. They did not lack time, so the next gets no more. */
+  shortages = 0
   pauses = 0
   /** Send no request before this time. */
   resumeMs = 0
@@ -310,7 +313,9 @@ export class Operation implements Scheduled, SizedCall, RoutableRequest<PoolNode
   }
 
   get bytes(): number {
-    return this.body.type === CALL ? CALL_BYTES : this.body.bytes.length
+    const { body } = this
+    if (body.type !== CALL) return body.bytes.length
+    return CALL_BYTES + (body.method === 'serial' ? valueBytesOf(body) : 0)
   }
 
   get verb(): string {
