@@ -31,7 +31,7 @@ import {
 import { valueBytesMaxOf, valueBytesOf } from '../keys/values'
 import type { CallTrace } from '../tracing/call-trace'
 import { AbortListeners } from './abort-listeners'
-import { Admission } from './admission'
+import { Admission, isWeighed } from './admission'
 import { Alarm } from './alarm'
 import { type AnswerShape, isContended, readAnswer, readFault } from './answers'
 import {
@@ -49,7 +49,7 @@ import { KeyOrder, type OrderOwner } from './order/key-order'
 import { commandOf } from './order/key-use'
 import type { Hold } from './order/lane'
 import { answerFor, copyOf, errorFor } from './order/merged-writes'
-import { makeWayError, nextCheckMs } from './order/stuck-writes'
+import { holdsUpUpdate, makeWayError, nextCheckMs } from './order/stuck-writes'
 import { givesUp } from './overdue-policy'
 import {
   ATTEMPT_GRACE_MS,
@@ -376,7 +376,7 @@ export class Dispatcher implements PoolOwner, OrderOwner {
 
   onSend(attempt: Attempt, nowMs: number): void {
     const { operation, connection } = attempt
-    const { deadlineMs, sentCount } = operation
+    const { deadlineMs, sentCount, shortages } = operation
     invariant(!operation.isDone, 'a call that has ended is not sent')
     const { attemptTimeoutMs } = this.settings
     const { writeLatencyMs, inFlightBytes } = connection
@@ -387,7 +387,7 @@ export class Dispatcher implements PoolOwner, OrderOwner {
       ? atomicAttemptMs(leftMs, attemptTimeoutMs, usualMs)
       : attemptTimeoutMs
     attempt.deadlineMs = operation.hasOneAttempt
-      ? nowMs + attemptLife(leftMs, lifeMs, writeLatencyMs, sentCount, travelMs)
+      ? nowMs + attemptLife(leftMs, lifeMs, writeLatencyMs, sentCount - shortages, travelMs)
       : deadlineMs
     invariant(attempt.deadlineMs <= deadlineMs + 1, 'an attempt ends with its call')
     operation.lastSent = attempt
@@ -545,13 +545,23 @@ export class Dispatcher implements PoolOwner, OrderOwner {
     ) {
       this.wait(operation, 'pause', nowMs + CLOCKS_SETTLE_MS, nowMs)
     } else if (operation.isShortOfReplicas) {
-      operation.askAllAgain()
-      this.pause(operation, 'pause', nowMs)
-      // No answer is on its way, and calls on other keys may have their replicas.
-      if (operation.body.type !== MessageType.CALL) this.admission.suspend(operation)
+      this.awaitReplicas(operation, nowMs)
     } else {
       this.fail(operation, error)
     }
+  }
+
+  /** Pauses a call that all nodes have refused, unless it must make way for an `update`. */
+  private awaitReplicas(operation: Operation, nowMs: number): void {
+    const error = holdsUpUpdate(operation) && makeWayError(operation, undefined, this.view!, nowMs)
+    if (error) {
+      this.fail(operation, error)
+      return
+    }
+    operation.askAllAgain()
+    this.pause(operation, 'pause', nowMs)
+    // No answer is on its way, and calls on other keys may have their replicas.
+    if (isWeighed(operation)) this.admission.suspend(operation)
   }
 
   /** The best node is overloaded: sends the call to another node, or holds the call back. */
@@ -699,6 +709,7 @@ export class Dispatcher implements PoolOwner, OrderOwner {
     const isUnknown = operation.hasOneAttempt && error.applied === 'unknown'
     operation.end(attempt)
     operation.note(node.address, error)
+    if (lacksReplicas(error)) operation.shortages += 1
     if (isUnknown && operation.isWrite && !operation.mayBeApplied)
       operation.nodeName = error.operation
     if (operation.mayChange && error.applied === 'unknown') operation.mayBeApplied = true
@@ -803,8 +814,7 @@ export class Dispatcher implements PoolOwner, OrderOwner {
    */
   private wakeWaiting(operation: Operation, nowMs: number): void {
     if (operation.waiting === 'key') this.endStuckWrites(operation, nowMs)
-    else if (operation.body.type !== MessageType.CALL && operation.weight === 0)
-      this.admit(operation, nowMs)
+    else if (isWeighed(operation) && operation.weight === 0) this.admit(operation, nowMs)
     else if (operation.waiting !== 'window') this.dispatch(operation, nowMs)
     else if (operation.isInBurst || operation.isShortOfReplicas)
       operation.resumeMs = operation.deadlineMs

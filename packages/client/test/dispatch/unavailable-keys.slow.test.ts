@@ -58,3 +58,38 @@ it('client: a write at ALL lacks a replica: later calls that need fewer are serv
   await cluster.run(client.disconnect())
   await cluster.close()
 })
+
+it('client: writes lack replicas: later writes and updates are served, and so is a write after the outage', async () => {
+  const node = { partitionBits: 10, antiEntropy: false }
+  const cluster = await startCluster({ simulated: true, seed: chooseSeed(), node })
+  const { contactPoints } = cluster
+  const client = new CassioClient({ contactPoints, ports: cluster.clientPorts() })
+  const setAll = (key: string) =>
+    client.set(key, 0, { consistency: 'ALL' }).catch(({ applied }) => applied)
+  await cluster.run(client.connect())
+  await cluster.advance(1_000)
+  cluster.pause(2)
+  const inFlight = setAll('k')
+  await cluster.advance(100)
+  cluster.kill(2)
+  await cluster.run(client.set('k', 1))
+  expect(await inFlight).toBe('unknown')
+  const updated = [setAll('u'), client.update('u', () => 2, { timeoutMs: 1_000 })]
+  expect(await cluster.run(Promise.all(updated))).toEqual(['none', 2])
+
+  cluster.kill(1)
+  await cluster.advance(2_000)
+  const counted = client.increment('n').catch(({ applied }) => applied)
+  await cluster.run(client.get('n', { consistency: 'ONE', timeoutMs: 1_000 }))
+  expect(await counted).toBe('none')
+
+  // The node that has refused the write many times hangs before the others return.
+  const patient = client.set('late', 3, { timeoutMs: 20_000 })
+  await cluster.advance(2_000)
+  cluster.pause(0)
+  await cluster.advance(600)
+  await cluster.run(Promise.all([cluster.restart(1), cluster.restart(2), patient]))
+  cluster.resume(0)
+  await cluster.run(client.disconnect())
+  await cluster.close()
+})

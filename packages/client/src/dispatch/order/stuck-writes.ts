@@ -6,7 +6,9 @@ import {
   requiredReplicas,
 } from '@cassiopeia/protocol'
 import type { ClusterView } from '../../connection/cluster-view'
+import type { Body } from '../../connection/request'
 import type { Operation } from '../operation'
+import { Hold } from './lane'
 
 /**
  * A write that lacks replicas is retried until its deadline, and later calls on its key wait. If
@@ -26,28 +28,48 @@ export function nextCheckMs({ deadlineMs, timeoutMs }: Operation, nowMs: number)
   return nowMs + Math.min(CHECK_MS, timeoutMs * CHECK_SHARE) + waitedMs * CHECK_SHARE
 }
 
-/** The error with which `write` makes way for `waiter`; undefined if the write goes on. */
+/** Whether an `update` waits for this call. It has no request yet, so it makes no checks. */
+export function holdsUpUpdate({ lanes }: Operation): boolean {
+  return lanes?.[0]?.queue.some((call) => call instanceof Hold && call.isOpen) === true
+}
+
+/**
+ * The error with which `write` makes way for `waiter`; undefined if the write goes on.
+ * @param waiter Undefined for an `update`, which is assumed to have the write's deadline.
+ */
 export function makeWayError(
   write: Operation,
-  waiter: Operation,
+  waiter: Operation | undefined,
   view: ClusterView,
   nowMs: number,
 ): CassioError | undefined {
   const refusal = write.isShortOfReplicas ? write.refusal : undefined
   const isRefused = refusal !== undefined && write.outcome === 'none'
   const error = isRefused ? refusal : (write.timeout ?? refusal)
-  if (error === undefined || !write.isWrite) return undefined
-  if (!isRefused && waiter.deadlineMs - nowMs > waiter.timeoutMs / 2) return undefined
+  if (error === undefined || !write.hasOneAttempt) return undefined
+  const { deadlineMs, timeoutMs } = waiter ?? write
+  if (!isRefused && deadlineMs - nowMs > timeoutMs / 2) return undefined
   const { keyspace } = write
   const { replicationFactor } = keyspace ?? view.map
-  const level =
-    waiter.body.type === MessageType.CALL
-      ? ConsistencyLevel.QUORUM
-      : waiter.level || ConsistencyLevel[keyspace?.level ?? 'QUORUM']
-  const need = (code: number) => needOf(code, replicationFactor, view.hasDatacenters)
-  if (need(level) >= need(write.level)) return undefined
+  const need = (call: Operation | undefined) => {
+    const rank = (code: number) => needOf(code, replicationFactor, view.hasDatacenters)
+    if (call !== undefined && call.body.type !== MessageType.CALL) {
+      return rank(call.level || ConsistencyLevel[keyspace?.level ?? 'QUORUM'])
+    }
+    return Math.max(rank(ConsistencyLevel.QUORUM), rank(commitLevelOf(call?.body)))
+  }
+  if (need(waiter) >= need(write)) return undefined
   const message = `${error.message}; given up for a later call on the key that needs fewer replicas`
   return write.failureFrom(error, message)
+}
+
+/** The consistency level that an atomic call needs besides a majority. */
+function commitLevelOf(body: Body | undefined): number {
+  const { QUORUM, ALL } = ConsistencyLevel
+  if (body?.type !== MessageType.CALL) return QUORUM
+  const { level, commitLevel } = body.params as Record<string, ConsistencyLevel | undefined>
+  const code = ConsistencyLevel[(body.method === 'touch' ? level : commitLevel) ?? 'QUORUM']
+  return code <= ALL ? code : QUORUM
 }
 
 /** Ranks consistency levels. With datacenters, `replicas` counts only those of the home. */

@@ -237,7 +237,8 @@ export class WriteCoordinator implements WriteSink {
       else if (shared.admits(requester, token, cellSize(bytes, from), Verb.write, level)) {
         shared.counters.writes += 1
         const write = this.open(requester, token, level, deadlineMs, bytes, from, partition, hash)
-        this.conflicts.finishAsSerial(write, name)
+        if (shared.isPossible(write)) this.conflicts.finishAsSerial(write, name)
+        else shared.fail(write, shared.unavailable(write))
       }
     }
     const isPlain = shared.serial?.hasEarlierMember !== false || this.keyspaceRefusal(cell, at)
