@@ -365,11 +365,15 @@ export class UnknownOptionWarnings {
 
   note(call: string, options: object, names: ReadonlySet<string>): void {
     for (const [name, value] of Object.entries(options)) {
-      const what = `${call} has no option ${name}`
-      if (value === undefined || names.has(name) || this.warned.has(what)) continue
-      this.warned.add(what)
-      emitWarning(`${what}, and ignores it; its options: ${[...names].join(', ')}`)
+      if (value === undefined || names.has(name)) continue
+      const known = [...names].join(', ')
+      this.warn(`${call} has no option ${name}, and ignores it; its options: ${known}`)
     }
+  }
+
+  warn(message: string): void {
+    if (!this.warned.has(message)) emitWarning(message)
+    this.warned.add(message)
   }
 }
 

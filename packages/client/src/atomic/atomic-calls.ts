@@ -1,9 +1,11 @@
 import { backoffMs, bindContext, sleep } from '@cassiopeia/env'
 import {
   CassioError,
+  type ConsistencyCode,
   ConsistencyLevel,
   cellKind,
   cellValue,
+  consistencyName,
   decodeValue,
   errorToWire,
   type GivenValue,
@@ -17,10 +19,12 @@ import {
   type CallOptions,
   checkNames,
   expiresAtOf,
+  isSerial,
   OptionNames,
   ttlOf,
   UnknownOptionWarnings,
   type UpdateOptions,
+  type ValueOptions,
 } from '../call-options'
 import type { Entry, WriteReceipt } from '../dispatch/answers'
 import { CallDeadline } from '../dispatch/call-deadline'
@@ -107,7 +111,7 @@ export class AtomicCalls {
     command: SerialCommand,
     options: CallOptions,
   ): Promise<WriteReceipt> {
-    const answer = await this.run(key, command, options)
+    const answer = await this.commit(key, command, options)
     if ('when' in command) return conditionalReceipt(answer)
     return { stamp: publicStamp(answer.stamp), acknowledged: 0, required: 0, superseded: false }
   }
@@ -174,6 +178,20 @@ export class AtomicCalls {
 
   run(key: Buffer, command: SerialCommand, options: CallOptions): Promise<SerialAnswer> {
     return this.send({ key, command, token: '' }, options)
+  }
+
+  /** Like `run`, for a change that must reach the replicas of the call's consistency level. */
+  commit(key: Buffer, command: SerialCommand, options: ValueOptions): Promise<SerialAnswer> {
+    const { consistency } = options
+    const { QUORUM } = ConsistencyLevel
+    if (consistency !== undefined && codeOf(consistency) === 0 && !isSerial(options)) {
+      this.ignored.warn(`the unknown consistency level ${String(consistency)} counts as QUORUM`)
+    }
+    const level =
+      consistency === undefined ? this.caller.settings.writeLevel : codeOf(consistency) || QUORUM
+    // For the keyspace's level the name is undefined, and `KeyspaceBinding` fills it in.
+    const named = level !== QUORUM && { commitLevel: consistencyName(level as ConsistencyCode) }
+    return this.send({ key, command, token: '', ...named }, options)
   }
 
   /** Sends an atomic command. `params.token`, the operation's id, is set at the first send. */

@@ -18,8 +18,8 @@ import type { Step } from './pending-change'
 /** Options of `increment`. */
 export interface IncrementOptions extends CallOptions {
   /**
-   * The consistency level of your other reads and writes of this key. Default: the client's. The
-   * addition is atomic at any level; at LOCAL_QUORUM it is also ordered with those calls.
+   * Default: the client's level. The addition is atomic at any level. At ALL it also reaches all
+   * replicas, and at LOCAL_QUORUM it is ordered with your other reads and writes of this key.
    */
   readonly consistency?: ConsistencyLevel | undefined
   /** Add only if the sum is at least this whole number; otherwise nothing is changed. */
@@ -51,7 +51,7 @@ export const INCREMENT_NAMES: ReadonlySet<string> = new Set<keyof IncrementOptio
 type Count = Extract<SerialCommand, { readonly do: 'count' }>
 
 export interface CounterCalls {
-  run(key: Buffer, command: SerialCommand, options: CallOptions): Promise<SerialAnswer>
+  commit(key: Buffer, command: SerialCommand, options: CallOptions): Promise<SerialAnswer>
   outcome(operation: string, options: CallOptions): Promise<OperationOutcome>
   readonly changes: ChangeQueues
   /** Whether all connected nodes know 'count', the increment command with bounds and expiry. */
@@ -77,7 +77,7 @@ export async function increment(
   }
   try {
     const request = { ...time.request(), consistency: options.consistency }
-    return numberOf(await calls.run(key, command, request))
+    return numberOf(await calls.commit(key, command, request))
   } catch (error) {
     // An older node may have connected after `knowsCount` was checked, and refused 'count'. Then
     // fall back to a conditional write.

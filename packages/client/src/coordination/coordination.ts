@@ -145,6 +145,7 @@ export class Coordination {
       const store = async (): Promise<Done<Result> | undefined> => {
         try {
           const { applied } = await client.set(key, done, {
+            consistency: 'SERIAL',
             ifAbsent: true,
             fence: held.fence,
             ttlMs,

@@ -43,7 +43,11 @@ export class Gate {
       }
       // If the condition fails, the gate was closed at some moment during this call.
       const when = found === undefined ? { ifAbsent: true } : { ifStamp: found.stamp }
-      await client.set(key, false, { ...when, ttlMs: Number.POSITIVE_INFINITY })
+      await client.set(key, false, {
+        ...when,
+        consistency: 'SERIAL',
+        ttlMs: Number.POSITIVE_INFINITY,
+      })
     })
   }
 

@@ -82,8 +82,8 @@ export class SharedValue<Value> {
     const when = known === undefined ? { ifAbsent: true } : { ifStamp: known.stamp }
     return this.settle(() =>
       value === undefined
-        ? client.del(key, { ifStamp: known!.stamp })
-        : client.set(key, value, { ...when, ttlMs: this.ttlMsOf(value) }),
+        ? client.del(key, { consistency: 'SERIAL', ifStamp: known!.stamp })
+        : client.set(key, value, { ...when, consistency: 'SERIAL', ttlMs: this.ttlMsOf(value) }),
     )
   }
 

@@ -78,12 +78,13 @@ export class KeyspaceBinding implements Binding {
     const { plain } = this
     const { id, level = 'QUORUM' } = keyspace
     if (plain.type === MessageType.CALL) {
-      const params = plain.params as { readonly key?: Buffer; readonly level?: string }
+      const params = plain.params as { readonly level?: string; readonly commitLevel?: string }
       const changed = KEYED_CALLS[plain.method]!.enter(params as never, keyspace, partitionBits)
       // Change the params in place, so that an atomic operation keeps its `token`.
       const { params: sent } = operation.body as typeof plain
       const levels = hasLevelParam(plain) && { level: params.level ?? level }
-      Object.assign(sent as object, changed, levels)
+      const commit = 'commitLevel' in params && { commitLevel: params.commitLevel ?? level }
+      Object.assign(sent as object, changed, levels, commit)
     } else {
       const enter = plain.type === MessageType.PUT ? cellInKeyspace : wholeKey
       operation.body = { type: plain.type, bytes: enter(id, plain.bytes) }

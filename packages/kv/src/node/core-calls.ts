@@ -32,6 +32,7 @@ import type { MembersService } from '../cluster/members/members-service'
 import type { Membership } from '../cluster/topology/membership'
 import type { PeerInterface } from '../cluster/topology/peer-interface'
 import { checkKeyspaces } from '../protocols/native/call-guards'
+import { commitAtLevel } from '../protocols/native/commit-level'
 import { touch } from '../protocols/native/touch'
 import { answerTransaction } from '../protocols/native/transaction-call'
 import { Explainer, parseKey } from '../replication/coordinator/explainer'
@@ -145,7 +146,7 @@ export class CoreCalls {
         methods: ['touch'],
         need: 'write',
         isGated: true,
-        client: ({ params, deadlineMs }) => touch(keyService, params, node.wallMs(), deadlineMs),
+        client: ({ params, deadlineMs }) => touch(node, params, deadlineMs),
       },
       {
         methods: ['items'],
@@ -460,10 +461,12 @@ export class CoreCalls {
   /** Serves a client's call 'serial', which counts in the request metrics. */
   private countedSerial({ params, deadlineMs }: ClientCall): Promise<unknown> {
     const { collections, coordinator } = this.parts.node
-    const { command, key } = (params ?? {}) as Partial<SerialParams>
+    const { command, key, commitLevel: level } = (params ?? {}) as Partial<SerialParams>
     const known = Buffer.isBuffer(key) ? key : undefined
     const verb = command?.do === 'get' ? Verb.read : Verb.atomic
-    const run = () => this.serial(params, deadlineMs, true)
+    const commit = { key, level, deadlineMs, mayHaveChanged: (of: SerialAnswer) => of.applied }
+    const decide = () => this.serial(params, deadlineMs, true)
+    const run = level === undefined ? decide : () => commitAtLevel(this.parts.node, commit, decide)
     return coordinator.shared.times.watch(verb, SERIAL, known, () =>
       collections.answer(known!, run, deadlineMs),
     )

@@ -1,4 +1,5 @@
 import type { Moment, StampText } from '../cells/serial-record'
+import type { ConsistencyLevel } from '../cluster/consistency-level'
 import type { CounterTerms } from '../values/counter'
 import type { GivenValue, StoredValue } from '../values/value'
 import { argumentBytes, type CollectionChange, type CollectionCommand } from './collection-commands'
@@ -91,6 +92,8 @@ export interface SerialParams {
   readonly follows?: StampText
   /** In a chain: this 'set' or 'del' is a plain write, so it discards the key's fencing token. */
   readonly isPlain?: boolean
+  /** A change is answered only once these replicas have it. Earlier releases ignore this. */
+  readonly commitLevel?: ConsistencyLevel
 }
 
 /** The call 'pass-time': asks that all later stamps, and so all fencing tokens, exceed `ms`. */

@@ -7,7 +7,9 @@ import {
   type TouchResult,
 } from '@cassiopeia/protocol'
 import { parseKey } from '../../replication/coordinator/explainer'
-import type { KeyService } from '../../services/keys/key-service'
+import type { KeyOperation } from '../../services/keys/key-operation'
+import type { NodeContext } from '../../services/keys/node-context'
+import { commitAtLevel } from './commit-level'
 
 /**
  * Changes or removes the expiry of a key, and keeps its value. This is the SDK's `touch`. It uses
@@ -19,9 +21,8 @@ import type { KeyService } from '../../services/keys/key-service'
  * @throws CassioError as reads and writes do.
  */
 export async function touch(
-  keyService: KeyService,
+  node: Pick<NodeContext, 'keyService' | 'coordinator' | 'wallMs'>,
   params: unknown,
-  wallMs: number,
   deadlineMs: number,
 ): Promise<TouchResult> {
   const key = parseKey(params)
@@ -30,31 +31,32 @@ export async function touch(
   if (!Object.hasOwn(ConsistencyLevel, String(level)) || !isTime(ttlMs) || !isTime(expiresAtMs)) {
     throw new CassioError('CASSIO_INVALID', 'the request names no level, or no time')
   }
+  const wallMs = node.wallMs()
   const wantedMs = ttlMs === undefined ? expiresAtMs : wallMs + ttlMs
   const expiryMs = wantedMs === undefined ? 0 : Math.min(wantedMs, EXPIRY_MS_MAX)
   const isExpired = expiryMs !== 0 && expiryMs <= wallMs
-  const found = await keyService.update(
-    key,
-    (value) => {
-      if (value === undefined) return { reply: false }
-      const isShorter = (expiryMs || Infinity) < (value.expiryMs || Infinity)
-      if (isShorter && sinceMs !== undefined && mayBeSince(value.stamp, sinceMs)) {
-        const message = 'the key has changed, and an earlier attempt may have been carried out'
-        const advice = 'Read the key, and touch it again if it is the value that you meant.'
-        throw new CassioError('CASSIO_TIMEOUT', message, {
-          applied: 'unknown',
-          isFinal: true,
-          advice,
-        })
-      }
-      if (isExpired) return { next: null, reply: true }
-      return value.expiryMs === expiryMs
-        ? { reply: true }
-        : { next: { ...value, expiryMs }, reply: true }
-    },
-    { level: ConsistencyLevel[level!], mayRace: true, mayBeIdle: true, deadlineMs },
-  )
-  return { found }
+  const change: KeyOperation<boolean> = (value) => {
+    if (value === undefined) return { reply: false }
+    const isShorter = (expiryMs || Infinity) < (value.expiryMs || Infinity)
+    if (isShorter && sinceMs !== undefined && mayBeSince(value.stamp, sinceMs)) {
+      const message = 'the key has changed, and an earlier attempt may have been carried out'
+      const advice = 'Read the key, and touch it again if it is the value that you meant.'
+      throw new CassioError('CASSIO_TIMEOUT', message, {
+        applied: 'unknown',
+        isFinal: true,
+        advice,
+      })
+    }
+    if (isExpired) return { next: null, reply: true }
+    return value.expiryMs === expiryMs
+      ? { reply: true }
+      : { next: { ...value, expiryMs }, reply: true }
+  }
+  const options = { level: ConsistencyLevel[level!], mayRace: true, mayBeIdle: true, deadlineMs }
+  // A repeated call finds nothing if its first attempt has deleted the key.
+  const mayHaveChanged = (found: boolean) => found || sinceMs !== undefined
+  const run = () => node.keyService.update(key, change, options)
+  return { found: await commitAtLevel(node, { key, level, deadlineMs, mayHaveChanged }, run) }
 }
 
 /** The stamp is empty if the same transaction has changed the key: see `FoundValue`. */

@@ -584,8 +584,12 @@ export class KeyService {
    * Waits until the replicas that `level` needs have the key's atomic changes so far.
    * @throws CassioError CASSIO_TIMEOUT.
    */
-  async reach(key: Buffer, level: ConsistencyCode): Promise<void> {
-    if (await this.owner.coordinator.shared.serial!.reach(key, level, this.deadlineMs())) return
+  async reach(
+    key: Buffer,
+    level: ConsistencyCode,
+    deadlineMs: number = this.deadlineMs(),
+  ): Promise<void> {
+    if (await this.owner.coordinator.shared.serial!.reach(key, level, deadlineMs)) return
     const message = 'a majority has the change, but not all replicas of the consistency level'
     throw new CassioError('CASSIO_TIMEOUT', message, { applied: 'unknown' })
   }
