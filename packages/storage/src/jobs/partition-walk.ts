@@ -1,9 +1,9 @@
-import { type Disk, messageOf, systemCode, type WorkerContext } from '@cassiopeia/env'
+import { type Disk, systemCode, type WorkerContext } from '@cassiopeia/env'
 import { cellSize } from '@cassiopeia/protocol'
 import { tableName } from '../file-names'
 import type { CellCursor } from '../merge/cell-cursor'
 import { MergeIterator } from '../merge/merge-iterator'
-import type { TableCorruption } from '../table/damage'
+import { findingOf, type TableCorruption } from '../table/damage'
 import { damagedPartitions, type PartitionRange } from '../table/damaged-partitions'
 import { PartitionSet } from '../table/partition-set'
 import type { Position } from '../table/position'
@@ -224,7 +224,7 @@ export class DamagedRanges {
   async note(error: TableCorruption): Promise<void> {
     const { table, at, bytes } = error
     if (this.damages.some((known) => known.table === table && known.at === at)) return
-    this.damages.push({ table, at, bytes, what: messageOf(error) })
+    this.damages.push({ table, at, bytes, what: findingOf(error) })
     const { info, hidden } = this.tables.find((ref) => ref.info.number === table)!
     const path = `${this.directory}/${tableName(table)}`
     const [range] = await damagedPartitions(this.disk, path, info, [{ at, bytes }])

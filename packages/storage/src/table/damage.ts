@@ -1,3 +1,4 @@
+import { messageOf } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
 import type { TableDamage } from '../jobs/job'
 
@@ -19,6 +20,11 @@ export function corruption(path: string, damage: TableDamage): TableCorruption {
   const where = `${bytes} bytes at ${at}`
   const error = new CassioError('CASSIO_CORRUPT', `${path} is damaged, ${where}: ${what}`)
   return Object.assign(error, { table, at, bytes, ...(partition !== undefined && { partition }) })
+}
+
+/** Returns the `what` of the damage that a `TableCorruption` reports. */
+export function findingOf(error: unknown): string {
+  return messageOf(error).replace(/^.*? is damaged, \d+ bytes at \d+: /, '')
 }
 
 /** The damaged pieces of a table. They are not read again. */

@@ -9,7 +9,7 @@ import type { Drops } from '../../manifest/drops'
 import type { ManifestState, ManifestTable, ValueFileInfo } from '../../manifest/format'
 import type { Manifest } from '../../manifest/manifest'
 import type { BlockCache } from '../../table/block-cache'
-import type { TableCorruption } from '../../table/damage'
+import { findingOf, type TableCorruption } from '../../table/damage'
 import { droppedShare, PartitionSet } from '../../table/partition-set'
 import { Table } from '../../table/table'
 import { type TableInfo, TableKind } from '../../table/table-info'
@@ -276,7 +276,7 @@ export class TableSet {
   quarantineThrown(error: unknown): boolean {
     const { table, at, bytes, partition } = error as Partial<TableCorruption>
     if (systemCode(error) !== 'CASSIO_CORRUPT' || table === undefined) return false
-    this.quarantine({ table, at: at ?? 0, bytes: bytes ?? 0, what: messageOf(error), partition })
+    this.quarantine({ table, at: at ?? 0, bytes: bytes ?? 0, what: findingOf(error), partition })
     return true
   }
 
