@@ -1,5 +1,5 @@
 import { forEachLimited } from '@cassiopeia/env'
-import { CassioError, errorToWire, type NodeCause } from '@cassiopeia/protocol'
+import { CassioError, type ErrorDetails, errorToWire, type NodeCause } from '@cassiopeia/protocol'
 import type { DeferredWrites, WriteBatch } from '../dispatch/order/deferred-writes'
 
 type Settled<T> = { readonly value: T } | { readonly error: unknown }
@@ -112,10 +112,13 @@ function batchError(settled: readonly Settled<unknown>[], isRead: boolean): unkn
     return Object.assign(new TypeError(summary + first.message, { cause: first }), { applied })
   }
   if (!(first instanceof CassioError)) return first
-  // The stamp and the operation belong to one item, so only `cause` has them.
+  return summarized(first, summary, { applied, causes: causes.slice(0, 16) })
+}
+
+/** The stamp and the operation belong to one item, so only the result's `cause` has them. */
+function summarized(first: CassioError, summary: string, details: ErrorDetails): CassioError {
   const { code, message, stamp, operation, ...shared } = errorToWire(first)
-  const details = { ...shared, applied, causes: causes.slice(0, 16) } as const
-  return new CassioError(code, summary + message, details, { cause: first })
+  return new CassioError(code, summary + message, { ...shared, ...details }, { cause: first })
 }
 
 /** The result of `deletePrefix` and `deleteAll`. */
@@ -150,8 +153,6 @@ export async function deleteKeys(
     return { deleted }
   }
   if (!(failure instanceof CassioError)) throw failure
-  const message = `${deleted} keys were deleted, then: ${failure.message}`
   const applied = deleted > 0 ? 'unknown' : failure.applied
-  const details = { applied, causes: failure.causes } as const
-  throw new CassioError(failure.code, message, details, { cause: failure })
+  throw summarized(failure, `${deleted} keys were deleted, then: `, { applied })
 }

@@ -204,8 +204,8 @@ class Deletes implements Requester {
 const NO_VALUE = Buffer.alloc(0)
 
 function withCount(error: CassioError, { deleted, mayBeApplied }: Deletes): CassioError {
-  const { code, causes, message } = error
+  const { code, causes, message, advice } = error
   const applied = mayBeApplied ? 'unknown' : 'none'
   const text = `${deleted} keys were deleted, then: ${message}`
-  return new CassioError(code, text, { applied, causes }, { cause: error })
+  return new CassioError(code, text, { applied, causes, advice }, { cause: error })
 }
