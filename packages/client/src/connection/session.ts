@@ -1,4 +1,4 @@
-import { nodePorts } from '@cassiopeia/env'
+import { ConcurrencyLimit, nodePorts } from '@cassiopeia/env'
 import { CassioError, hideFields } from '@cassiopeia/protocol'
 import type { WaitPorts } from '../coordination/waiting'
 import { AbortListeners } from '../dispatch/abort-listeners'
@@ -40,6 +40,8 @@ export class Session {
   connecting: Promise<void> | undefined
   readonly listeners: Listeners
   readonly calls: OpenCalls
+  /** Limits the deletes of all `deletePrefix` calls together, so that none is refused. */
+  readonly deletes: ConcurrencyLimit
   /** What the client holds, in all keyspaces. */
   readonly holdings = new Set<Holding>()
   private link: Link | undefined
@@ -59,6 +61,7 @@ export class Session {
   constructor(private readonly settings: ClientSettings) {
     hideFields(this)
     this.calls = new OpenCalls(() => this.ports, settings.timeoutMs)
+    this.deletes = new ConcurrencyLimit(Math.ceil(settings.inFlightMax / 2))
     this.listeners = new Listeners((call) => this.ports.timers.soon(call))
   }
 

@@ -32,7 +32,8 @@ async function scanAndDelete(
   const caller = core.session.calls.admit(core.caller.pinned())
   const terms = { ttlMs: undefined, stamp: undefined }
   const remove = (key: Buffer) => caller.write(key, tombstoneCell(key, terms), calls)
-  const del = caller.tracing?.bind(remove) ?? remove
+  const traced = caller.tracing?.bind(remove) ?? remove
+  const del = (key: Buffer) => core.session.deletes.run(() => traced(key))
   const keyspace = await caller.findKeyspace(options)
   const { id, level = 'QUORUM' } = keyspace
   const { timeoutMs, signal } = options
