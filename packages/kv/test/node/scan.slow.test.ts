@@ -2,7 +2,7 @@ import { decodeResult, MessageType } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
 import { insideOf } from '../../../../test/inside'
 import { byTier, deepOnly } from '../../../../test/tiers'
-import { collect, connectClient, withCluster } from './support'
+import { collect, connectClient, failure, withCluster } from './support'
 import { WireClient } from './wire-client'
 
 async function entriesOf(source: AsyncIterable<{ key: string; value: unknown }>) {
@@ -188,6 +188,52 @@ describe('scan', () => {
       for (const i of [0, 1])
         expect(JSON.stringify(cluster.machine(i).logLines())).toMatch('damaged')
       await cluster.run(client.disconnect())
+    })
+  })
+
+  it('scan: a known bad block: the message names it once', async () => {
+    await withCluster({ nodes: 1, seed: 1, node: { partitionBits: 10 } }, async (cluster) => {
+      const client = await connectClient(cluster)
+      const random = cluster.simulation.random('values')
+      const entries = Array.from({ length: 200 }, (_, i) => [`k${i}`, random.bytes(300)] as const)
+      await cluster.run(client.setMany(entries))
+      await cluster.run(insideOf(cluster.node(0)).store.flush())
+      const { disk } = cluster.machine(0)
+      disk.flipBit(disk.paths().find((path) => path.endsWith('.table'))!, 20_000 * 8)
+      for (const options of [{}, {}, { prefix: 'k' }]) {
+        const { message } = await cluster.run(failure(collect(client.scan(options))))
+        expect(message.match(/is damaged/g)).toHaveLength(1)
+      }
+    })
+  })
+
+  it.each([
+    ['one request takes most of the timeout', 'partition', 1, 45_000],
+    ['expired values need several requests', 'partition', 14, 12_000],
+    ['expired values need several requests', 'key', 14, 12_000],
+  ] as const)('scan: a slow link: %s: it ends (by %s)', async (_, order, count, bytes) => {
+    const node = { partitionBits: 10, replicationFactor: 2 }
+    await withCluster({ nodes: 2, seed: 1, node }, async (cluster) => {
+      const client = await connectClient(cluster)
+      const value = Buffer.alloc(bytes)
+      const expiring = Array.from({ length: count }, (_, i) => [`k${i}`, value] as const)
+      await cluster.run(client.setMany(expiring, { ttlMs: 1 }))
+      await cluster.run(client.set('kz', 1))
+      cluster.simulation.setLink({ bytesPerMs: 100 }, 'node-0', 'node-1')
+      cluster.simulation.setLink({ bytesPerMs: 100 }, 'node-1', 'node-0')
+      const scan = client.scan({ prefix: 'k', order, pageSize: 2, timeoutMs: 700 })
+      expect(await cluster.run(entriesOf(scan))).toEqual([['kz', 1]])
+    })
+  })
+
+  it('scan: many calls of deletePrefix at once: they stay below inFlightMax', async () => {
+    await withCluster({ nodes: 1, seed: 1, node: { partitionBits: 10 } }, async (cluster) => {
+      const client = await connectClient(cluster, { inFlightMax: 20 })
+      const prefixes = ['a', 'b', 'c', 'd', 'e', 'f']
+      const keys = prefixes.flatMap((each) => Array.from({ length: 30 }, (_, i) => each + i))
+      await cluster.run(client.setMany(keys.map((key) => [key, 1])))
+      const reports = await cluster.run(Promise.all(prefixes.map((p) => client.deletePrefix(p))))
+      expect(reports).toEqual(prefixes.map(() => ({ deleted: 30 })))
     })
   })
 

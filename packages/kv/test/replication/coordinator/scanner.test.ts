@@ -12,6 +12,13 @@ import {
 import { Scanner } from '../../../src/replication/coordinator/scans/scanner'
 
 const NO_HEDGES = { timers: { after: () => ({ cancel() {} }) } } as never
+const VIEW = {
+  map: { epoch: 7 },
+  table: { partitionBits: 0 },
+  partitionCount: 1,
+  isLive: () => true,
+  isRemote: () => false,
+}
 
 /** Scans one partition at QUORUM with RF 3. Each holder refuses with the code that `refusalOf` gives. */
 function scanRefused(holders: number[], refusalOf: (peer: number) => ErrorCode) {
@@ -23,14 +30,11 @@ function scanRefused(holders: number[], refusalOf: (peer: number) => ErrorCode) 
     quorums: [],
   }
   const view = {
+    ...VIEW,
     map: { replicationFactor: 3, members: holders, epoch: 7 },
-    table: { partitionBits: 0 },
-    partitionCount: 1,
     peers: [undefined, ...holders],
     rowOf: () => row,
     replicasOf: () => holders,
-    isLive: () => true,
-    isRemote: () => false,
   }
   const calls = { call: (peer: number) => Promise.reject(new CassioError(refusalOf(peer), 'no')) }
   const store = { stats: () => ({ cells: 1 }) }
@@ -61,6 +65,26 @@ test.each([
     await expect(scan).rejects.toMatchObject({ code })
   },
 )
+
+test('scanner: a replica answers pings, but not the request: another one is asked', async () => {
+  const holders = [1, 2, 3]
+  const row = { holders, readReplicas: holders, targets: holders, factor: 3, quorums: [] }
+  const peers = [undefined, ...holders.map((seat) => ({ seat, unusualMs: 0 }))]
+  const view = { ...VIEW, peers, rowOf: () => row }
+  const page = { cells: Buffer.alloc(0), ends: Buffer.alloc(0) }
+  const call = ({ seat }: { seat: number }) => new Promise((end) => seat === 1 || end(page))
+  // Only the timer for half of the time fires.
+  const after = (ms: number, fire: () => void) => {
+    const timer = setImmediate(() => ms === 500 && fire())
+    return { cancel: () => clearImmediate(timer) }
+  }
+  const clock = { nowMs: () => 0, wallMs: () => 0 }
+  const timing = { timers: { after } } as never
+  const scanner = new Scanner({} as never, { call } as never, clock, jest.fn(), timing)
+  const scan = { partition: 0, limit: 10, level: 'QUORUM', keysOnly: false }
+  const answer = await scanner.answer(view as never, 'scan-by-key', scan, 1_000)
+  expect(answer).toEqual({ cells: page.cells })
+})
 
 test("scanner: in the order of keys, a key's partition moves: its new cell is read atomically", async () => {
   const key = Buffer.from('seat')

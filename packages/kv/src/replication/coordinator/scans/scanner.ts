@@ -1,4 +1,4 @@
-import { ConcurrencyLimit, type Ports, tuningOf } from '@cassiopeia/env'
+import { ConcurrencyLimit, type Ports, tuningOf, within } from '@cassiopeia/env'
 import { partitionOfKey, partitionsOfPrefix } from '@cassiopeia/placement'
 import {
   CassioError,
@@ -231,8 +231,7 @@ export class Scanner {
     const page = new CellPacker(scan.limit, PAGE_BYTES_MAX)
     let cursor: ScanCursor =
       scan.partition < first ? { partition: first } : cursorOf(scan.partition, scan.afterKey)
-    // Once half of the time is used, the cells found so far are returned with a cursor.
-    const halfwayMs = (this.ports.nowMs() + deadlineMs) / 2
+    const hasTime = this.timeCheck(deadlineMs)
     // A scan with a prefix or range reads all partitions together: the number of matching keys is
     // unknown, and searching all partitions costs a replica no more than searching one.
     const isBounded = (scan.prefixes ?? scan.prefix ?? scan.from ?? scan.to) !== undefined
@@ -248,7 +247,7 @@ export class Scanner {
       const { next, isFull } = await this.ask(view, scan, question, page, deadlineMs)
       invariant(page.count <= scan.limit, 'a page keeps its limit')
       cursor = next ?? { partition: to }
-      if (isFull || this.isEnough(page, scan.limit) || this.ports.nowMs() > halfwayMs) break
+      if (isFull || this.isEnough(page, scan.limit) || !hasTime()) break
       // Few keys have matched or were live, so the next request covers more partitions.
       stride *= Math.max(2, left / (page.count - before + 1))
       overfetch *= OVERFETCH_FACTOR
@@ -266,7 +265,7 @@ export class Scanner {
     const { first, end } = scan
     const page = new CellPacker(scan.limit, PAGE_BYTES_MAX)
     let cursor: ScanCursor | undefined = cursorOf(0, scan.afterKey)
-    const halfwayMs = (this.ports.nowMs() + deadlineMs) / 2
+    const hasTime = this.timeCheck(deadlineMs)
     let overfetch = 1
     let isFull = false
     do {
@@ -277,13 +276,22 @@ export class Scanner {
       const asked = await this.ask(view, scan, question, page, deadlineMs)
       cursor = asked.next
       isFull = asked.isFull
-    } while (
-      cursor !== undefined &&
-      !isFull &&
-      !this.isEnough(page, scan.limit) &&
-      this.ports.nowMs() <= halfwayMs
-    )
+    } while (cursor !== undefined && !isFull && !this.isEnough(page, scan.limit) && hasTime())
     return { cells: page.finish(), ...(cursor && { next: cursor }) }
+  }
+
+  /**
+   * Returns a function that says, after each request of a page, whether there is time for a larger
+   * one. If not, the page ends with a cursor: a timeout would lose what the page has passed.
+   */
+  private timeCheck(deadlineMs: number): () => boolean {
+    let nowMs = this.ports.nowMs()
+    const halfwayMs = (nowMs + deadlineMs) / 2
+    return () => {
+      const beganMs = nowMs
+      nowMs = this.ports.nowMs()
+      return nowMs <= halfwayMs && nowMs + (nowMs - beganMs) * OVERFETCH_FACTOR < deadlineMs
+    }
   }
 
   private isEnough(page: CellPacker, limit: number): boolean {
@@ -381,7 +389,10 @@ export class Scanner {
     }
   }
 
-  /** Asks other replicas in place of slow or failing ones, and adds the latter to `failed`. */
+  /**
+   * Asks other replicas in place of failing ones, and adds the latter to `failed`. If a replica is
+   * slow, or half of the time has passed, others are asked too. The first complete answer counts.
+   */
   private async askReplicas(
     view: ClusterView,
     scan: Scan,
@@ -389,8 +400,8 @@ export class Scanner {
     { first, end }: PartitionSpan,
     failed: Map<number, unknown>,
     deadlineMs: number,
+    hedge = new ScanHedge(this.timing.timers),
   ): Promise<Gathered> {
-    const hedge = new ScanHedge(this.timing.timers)
     const assign = () => assignReplicas(view, ConsistencyLevel[scan.level], first, end, failed)
     for (;;) {
       const { assignments, moving } = assign()
@@ -404,20 +415,34 @@ export class Scanner {
           pending.delete(each),
         ),
       )
-      const answers = await hedge.wait(
-        view,
-        Promise.allSettled(asking),
-        () => Array.from(pending, ({ member }) => member),
-        () => [...assign().assignments.keys()],
-      )
-      if (answers === undefined) continue
-      const pages: PackedPage[] = []
-      for (const [i, answer] of answers.entries()) {
-        if (answer.status === 'fulfilled') pages.push(answer.value)
-        else failed.set(requests[i]!.member, answer.reason)
+      const owing = () => Array.from(pending, ({ member }) => member)
+      const choose = () => [...assign().assignments.keys()]
+      // Resolves to null if other replicas must be asked.
+      const round = Promise.allSettled(asking).then((answers) => {
+        const pages: PackedPage[] = []
+        for (const [i, answer] of answers.entries()) {
+          if (answer.status === 'fulfilled') pages.push(answer.value)
+          else failed.set(requests[i]!.member, answer.reason)
+        }
+        if (pages.length < answers.length) return null
+        return { pages, partitions: requests.map(({ request }) => request.partitions), moving }
+      })
+      const halfMs = Math.max(1, (deadlineMs - this.ports.nowMs()) / 2)
+      const hedged = hedge.wait(view, round, owing, choose).then((answer) => ({ answer }))
+      const early = await within(this.timing.timers, halfMs, hedged)
+      let gathered: Gathered | null | undefined = early?.answer
+      if (gathered === undefined) {
+        const avoided = new Map(failed)
+        // `assignReplicas` avoids slow replicas by itself, but not late ones.
+        if (early === undefined) for (const member of owing()) avoided.set(member, undefined)
+        const span = { first, end }
+        const asked = this.askReplicas(view, scan, question, span, avoided, deadlineMs, hedge)
+        const others = asked.catch(() => null)
+        gathered = (await Promise.race([round, others])) ?? (await round) ?? (await others)
+        const timeout = [...failed.values()].find(isTimeout)
+        if (gathered === null && timeout !== undefined) throw timeout
       }
-      if (pages.length < answers.length) continue
-      return { pages, partitions: requests.map(({ request }) => request.partitions), moving }
+      if (gathered !== null) return gathered
     }
   }
 
@@ -491,8 +516,7 @@ export class Scanner {
       if (gone === undefined) return page
       throw new CassioError('CASSIO_STALE_MAP', `partition ${gone} has moved during the scan`)
     }
-    // The other half of the time is left for another replica.
-    const timeoutMs = Math.max(1, (deadlineMs - this.ports.nowMs()) / 2)
+    const timeoutMs = Math.max(1, deadlineMs - this.ports.nowMs())
     return parsePageAnswer(
       await this.calls.call(view.peers[member], method, request, timeoutMs),
       request,
@@ -502,6 +526,10 @@ export class Scanner {
 
 function isDamage(error: unknown): boolean {
   return (error as CassioError).code === 'CASSIO_CORRUPT'
+}
+
+function isTimeout(error: unknown): boolean {
+  return (error as CassioError | undefined)?.code === 'CASSIO_TIMEOUT'
 }
 
 /** Divides `wanted` cells among replicas, in proportion to their part of `all` partitions. */
