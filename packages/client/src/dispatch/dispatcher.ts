@@ -49,7 +49,7 @@ import { KeyOrder, type OrderOwner } from './order/key-order'
 import { commandOf } from './order/key-use'
 import type { Hold } from './order/lane'
 import { answerFor, copyOf, errorFor } from './order/merged-writes'
-import { holdsUpUpdate, makeWayError, nextCheckMs } from './order/stuck-writes'
+import { holdsUpUpdate, makeWayError, mayPass, nextCheckMs } from './order/stuck-writes'
 import { givesUp } from './overdue-policy'
 import {
   ATTEMPT_GRACE_MS,
@@ -823,13 +823,17 @@ export class Dispatcher implements PoolOwner, OrderOwner {
     } else operation.resumeMs = nowMs + STALL_MS
   }
 
-  /** Fails the earlier writes of the key that need more replicas than there are. */
+  /** Fails or passes the earlier writes of the key that need more replicas than there are. */
   private endStuckWrites(waiter: Operation, nowMs: number): void {
     waiter.resumeMs = nextCheckMs(waiter, nowMs)
     for (const earlier of waiter.lanes![0]!.running) {
       const write = earlier.carrier ?? earlier
       const error = this.view && makeWayError(write, waiter, this.view, nowMs)
       if (error === undefined || earlier.number > waiter.number) return
+      if (mayPass(waiter, write, this.view!)) {
+        this.order.startEarly(waiter, nowMs)
+        return
+      }
       this.fail(write, error)
     }
   }

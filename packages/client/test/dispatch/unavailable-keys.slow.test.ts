@@ -93,3 +93,29 @@ it('client: writes lack replicas: later writes and updates are served, and so is
   await cluster.run(client.disconnect())
   await cluster.close()
 })
+
+it('client: a short outage: writes outlast it, also before a read at ONE or in a keyspace at ALL', async () => {
+  const node = { partitionBits: 10, antiEntropy: false }
+  const cluster = await startCluster({ simulated: true, seed: chooseSeed(), node })
+  const { contactPoints } = cluster
+  const client = new CassioClient({ contactPoints, ports: cluster.clientPorts() })
+  await cluster.run(client.connect())
+  await cluster.run(client.keyspaces.create('everywhere', { level: 'ALL' }))
+  const everywhere = client.keyspace('everywhere')
+  await cluster.run(everywhere.set('t', 1))
+  for (const index of [1, 2]) cluster.kill(index)
+  await cluster.advance(500)
+  const writes = [1, 2, 3].flatMap((n) => [
+    client.set('k', n),
+    everywhere.increment('n'),
+    everywhere.touch('t', { ttlMs: 1e6 }),
+  ])
+  const ended = Promise.allSettled(writes)
+  await cluster.run(client.get('k', { consistency: 'ONE', timeoutMs: 500 }))
+  await cluster.advance(300)
+  await cluster.run(Promise.all([cluster.restart(1), cluster.restart(2)]))
+  expect((await cluster.run(ended)).filter(({ status }) => status === 'rejected')).toEqual([])
+  expect(await cluster.run(client.get('k'))).toBe(3)
+  await cluster.run(client.disconnect())
+  await cluster.close()
+})

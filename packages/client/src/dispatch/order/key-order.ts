@@ -191,6 +191,15 @@ export class KeyOrder {
     return all.filter(({ lane }) => lane?.needsBarrier)
   }
 
+  /** Starts a waiting read ahead of its turn, unless it is parked. */
+  startEarly(read: Operation, nowMs: number): void {
+    const { queue } = read.lanes![0]!
+    const at = queue.indexOf(read)
+    if (at < 0) return
+    queue.splice(at, 1)
+    this.owner.start(read, nowMs)
+  }
+
   /** Returns a call of a chain to its place, after it has reached a node too early. */
   requeue(operation: Operation): void {
     const lane = operation.lanes![0]!

@@ -6,13 +6,14 @@ import {
   requiredReplicas,
 } from '@cassiopeia/protocol'
 import type { ClusterView } from '../../connection/cluster-view'
-import type { Body } from '../../connection/request'
 import type { Operation } from '../operation'
+import { useOf } from './key-use'
 import { Hold } from './lane'
 
 /**
  * A write that lacks replicas is retried until its deadline, and later calls on its key wait. If
- * one of them needs fewer replicas, the write fails early instead, which keeps the order. Pure.
+ * one of them needs fewer replicas, the write fails early instead, which keeps the order. The
+ * exception is a read that may miss the write anyway (`mayPass`). Pure.
  *
  * A write that was refused fails at the waiting call's first check. One that may have been applied
  * is often only slow, so it gets half of the waiting call's time.
@@ -49,31 +50,48 @@ export function makeWayError(
   if (error === undefined || !write.hasOneAttempt) return undefined
   const { deadlineMs, timeoutMs } = waiter ?? write
   if (!isRefused && deadlineMs - nowMs > timeoutMs / 2) return undefined
-  const { keyspace } = write
-  const { replicationFactor } = keyspace ?? view.map
-  const need = (call: Operation | undefined) => {
-    const rank = (code: number) => needOf(code, replicationFactor, view.hasDatacenters)
-    if (call !== undefined && call.body.type !== MessageType.CALL) {
-      return rank(call.level || ConsistencyLevel[keyspace?.level ?? 'QUORUM'])
-    }
-    return Math.max(rank(ConsistencyLevel.QUORUM), rank(commitLevelOf(call?.body)))
-  }
-  if (need(waiter) >= need(write)) return undefined
+  if (needOf(waiter, write, view) >= needOf(write, write, view)) return undefined
   const message = `${error.message}; given up for a later call on the key that needs fewer replicas`
   return write.failureFrom(error, message)
 }
 
-/** The consistency level that an atomic call needs besides a majority. */
-function commitLevelOf(body: Body | undefined): number {
+/**
+ * Whether `read` may miss `stuck` and the other writes before it even after they have succeeded, as
+ * a read at ONE may miss a write at QUORUM. Such a read can go first, and the writes go on.
+ */
+export function mayPass(read: Operation, stuck: Operation, view: ClusterView): boolean {
+  if (read.body.type !== MessageType.GET) return false
+  const spare = (stuck.keyspace ?? view.map).replicationFactor - needOf(read, stuck, view)
+  const mayMiss = (call: Operation | Hold) =>
+    call instanceof Hold
+      ? needOf(undefined, stuck, view) <= spare
+      : call.number > read.number ||
+        useOf(call.body) === 'read' ||
+        needOf(call, stuck, view) <= spare
+  const { running, queue } = read.lanes![0]!
+  return [...running].every(mayMiss) && queue.every(mayMiss)
+}
+
+/**
+ * Ranks a call, or an `update`, by the replicas that it needs. A waiting call is not bound to its
+ * keyspace yet, so the keyspace is taken from a call on the same key that was `sent`.
+ */
+function needOf(call: Operation | undefined, sent: Operation, view: ClusterView): number {
   const { QUORUM, ALL } = ConsistencyLevel
-  if (body?.type !== MessageType.CALL) return QUORUM
-  const { level, commitLevel } = body.params as Record<string, ConsistencyLevel | undefined>
-  const code = ConsistencyLevel[(body.method === 'touch' ? level : commitLevel) ?? 'QUORUM']
-  return code <= ALL ? code : QUORUM
+  const { replicationFactor } = sent.keyspace ?? view.map
+  const rank = (code: number) => rankOf(code, replicationFactor, view.hasDatacenters)
+  const usual = sent.keyspace?.level ?? 'QUORUM'
+  if (call === undefined) return rank(QUORUM)
+  const { body, level } = call
+  if (body.type !== MessageType.CALL) return rank(level || ConsistencyLevel[usual])
+  const params = body.params as Record<string, ConsistencyLevel | undefined>
+  const name = body.method === 'touch' ? 'level' : 'commitLevel'
+  const code = name in params ? ConsistencyLevel[params[name] ?? usual] : QUORUM
+  return Math.max(rank(QUORUM), rank(code <= ALL ? code : QUORUM))
 }
 
 /** Ranks consistency levels. With datacenters, `replicas` counts only those of the home. */
-function needOf(level: number, replicas: number, hasDatacenters: boolean): number {
+function rankOf(level: number, replicas: number, hasDatacenters: boolean): number {
   const required = requiredReplicas(level as ConsistencyCode, replicas)
   if (!hasDatacenters) return required
   if (level === ConsistencyLevel.ALL) return replicas + 2
