@@ -22,9 +22,10 @@ const NAMES = ['ifAbsent', 'ifPresent', 'ifStamp'] as const
  * @throws TypeError or RangeError for conditions that are wrong or cannot be combined.
  */
 export function conditionOf(options: WriteOptions & DeleteOptions): SerialCondition | undefined {
-  const given = NAMES.filter((name) =>
-    name === 'ifStamp' ? options[name] !== undefined : options[name],
-  )
+  const given = NAMES.filter((name) => {
+    const value = options[name]
+    return name === 'ifStamp' ? value !== undefined && value !== false : value
+  })
   const { ifStamp, fence } = options
   for (const name of ['ifStamp', 'fence'] as const) {
     if (!(name in options) || options[name] !== undefined) continue

@@ -42,6 +42,19 @@ test('sdk: a condition is not a boolean: it counts as true or false, never as th
     expect((await set({ ifAbsent: 1, ifPresent: null })).applied).toBe(true)
     expect((await set({ ifPresent: 'yes' })).applied).toBe(true)
     expect((await set({ ifPresent: null })).applied).toBeUndefined()
+    expect((await set({ ifStamp: false })).applied).toBeUndefined()
+  }))
+
+test("sdk: a batch's options have a getter with private state: it is read", () =>
+  cluster.run(async () => {
+    class Options {
+      #ttlMs = 60_000
+      get ttlMs() {
+        return this.#ttlMs
+      }
+    }
+    await client.setMany([['from-getter', 1]], new Options())
+    expect(await client.ttl('from-getter')).toBeLessThanOrEqual(60_000)
   }))
 
 test('sdk: the options are changed while a batch runs: all its writes keep the first ones', () =>
