@@ -1,3 +1,4 @@
+import { isUint8Array } from 'node:util/types'
 import type { Explanation } from '@cassiopeia/protocol'
 import type { IncrementOptions, UnboundedIncrementOptions } from './atomic/counters'
 import {
@@ -205,8 +206,7 @@ export class PrefixedClient {
   /** Deletes the keys that begin with this client's prefix followed by `prefix`. */
   deletePrefix(prefix: Key, options?: DeletePrefixOptions): Promise<DeletionReport> {
     // An empty prefix is passed on unchanged, so that the wrapped client refuses it.
-    const isEmpty =
-      typeof prefix === 'string' || prefix instanceof Uint8Array ? !prefix.length : true
+    const isEmpty = typeof prefix === 'string' || isUint8Array(prefix) ? !prefix.length : true
     return this.client.deletePrefix(isEmpty ? prefix : this.whole(prefix), options)
   }
 
@@ -308,7 +308,7 @@ export class PrefixedClient {
     if (typeof key === 'string') {
       return this.text === undefined ? this.join(encodeBound(key)) : this.text + key
     }
-    return key instanceof Uint8Array ? this.join(key) : key
+    return isUint8Array(key) ? this.join(key) : key
   }
 
   private leaseScope(): LeaseScope {

@@ -1,4 +1,5 @@
 import { isUtf8 } from 'node:buffer'
+import { isUint8Array } from 'node:util/types'
 import {
   CassioError,
   COMMAND_ITEMS_MAX,
@@ -100,7 +101,7 @@ export class CollectionCalls<Item> {
 /** Encodes an item. Bytes are copied, because a retry may send them later. @throws TypeError. */
 export function bytesOf(item: unknown): Buffer {
   if (typeof item === 'string') return encodeText(item, 'value')
-  if (item instanceof Uint8Array) return Buffer.from(item)
+  if (isUint8Array(item)) return Buffer.from(item)
   throw new TypeError(
     `items and fields are text or bytes, not ${item === null ? 'null' : typeof item}`,
   )

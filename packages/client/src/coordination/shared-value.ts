@@ -1,3 +1,4 @@
+import { isUint8Array } from 'node:util/types'
 import { asUnknown, CassioError } from '@cassiopeia/protocol'
 import type { Entry, WriteReceipt } from '../dispatch/answers'
 import type { Key } from '../keys/keys'
@@ -135,6 +136,6 @@ export function checkOwnValue<Value>(
 /** Appends `name` to `key`, for an auxiliary key. */
 export function siblingKey(key: Key, name: string): Key {
   if (typeof key === 'string') return key + name
-  if (key instanceof Uint8Array) return Buffer.concat([key, Buffer.from(name)])
+  if (isUint8Array(key)) return Buffer.concat([key, Buffer.from(name)])
   throw new CassioError('CASSIO_INVALID', 'a key must be text or bytes')
 }

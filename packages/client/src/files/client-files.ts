@@ -1,3 +1,4 @@
+import { isUint8Array } from 'node:util/types'
 import {
   areReplicasFull,
   checkTerms,
@@ -295,7 +296,7 @@ class SourceParts {
 }
 
 async function* partsOf(source: FileSource): AsyncGenerator<Buffer, void> {
-  if (typeof source === 'string' || source instanceof Uint8Array) yield bufferOf(source)
+  if (typeof source === 'string' || isUint8Array(source)) yield bufferOf(source)
   else if (isIterable(source)) for await (const part of source) yield bufferOf(part)
   else throw new TypeError('a file must be bytes, text, or a stream of them')
 }
@@ -306,7 +307,7 @@ function isIterable(source: unknown): boolean {
 
 function bufferOf(part: Uint8Array | string): Buffer {
   if (typeof part === 'string') return Buffer.from(part)
-  if (part instanceof Uint8Array) return Buffer.from(part.buffer, part.byteOffset, part.byteLength)
+  if (isUint8Array(part)) return Buffer.from(part.buffer, part.byteOffset, part.byteLength)
   throw new TypeError('the parts of a file must be bytes or text')
 }
 

@@ -1,4 +1,5 @@
 import { isUtf8 } from 'node:buffer'
+import { isUint8Array } from 'node:util/types'
 import { CassioError, encodeText, KEY_BYTES_MAX, keyLengthError } from '@cassiopeia/protocol'
 
 /**
@@ -33,7 +34,7 @@ export function encodeBound(bound: Key, name = 'prefix'): Buffer {
 
 function keyBytes(key: Key, what: string): Buffer {
   if (typeof key === 'string') return encodeText(key, 'key')
-  if (key instanceof Uint8Array) return Buffer.from(key)
+  if (isUint8Array(key)) return Buffer.from(key)
   throw new TypeError(`the ${what} must be a string, Buffer or Uint8Array, not ${describe(key)}`)
 }
 

@@ -1,10 +1,12 @@
+import { isUint8Array } from 'node:util/types'
+
 /**
  * Copies the list that a call was given. Text and bytes are refused although they are iterable,
  * because each character or byte would count as an item.
  * @throws TypeError.
  */
 export function listOf<Item>(items: Iterable<Item>): Item[] {
-  if (typeof items === 'string' || items instanceof String || items instanceof Uint8Array) {
+  if (typeof items === 'string' || items instanceof String || isUint8Array(items)) {
     throw new TypeError('expected a list, not one key')
   }
   if (Symbol.iterator in Object(items)) return [...items]

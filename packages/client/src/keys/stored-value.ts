@@ -1,3 +1,4 @@
+import { isUint8Array } from 'node:util/types'
 import { recognizeCopies, ValueKind } from '@cassiopeia/protocol'
 
 /**
@@ -26,7 +27,7 @@ export class StoredValue {
     readonly bytes: Buffer,
   ) {
     if (!KINDS.includes(kind)) throw new RangeError(`kind must be one of ${KINDS.join(', ')}`)
-    if (!(bytes instanceof Uint8Array)) throw new TypeError('bytes must be a Buffer')
+    if (!isUint8Array(bytes)) throw new TypeError('bytes must be a Buffer')
   }
 }
 

@@ -1,3 +1,4 @@
+import { isUint8Array } from 'node:util/types'
 import {
   CassioError,
   type SqlParameter,
@@ -41,7 +42,7 @@ export function writeOf<Options>(given: readonly unknown[]): {
 }
 
 function copy(value: unknown, name: string | number): SqlParameter {
-  if (value instanceof Uint8Array) return Buffer.from(value)
+  if (isUint8Array(value)) return Buffer.from(value)
   if (typeof value === 'bigint' && BigInt.asIntN(64, value) !== value) {
     throw new RangeError(`parameter ${name} does not fit into 64 bits`)
   }

@@ -1,3 +1,4 @@
+import { runInNewContext } from 'node:vm'
 import { CassioClient, type UpdateOptions } from '@cassiopeia/client'
 import { type SimulatedCluster, startCluster, startNode } from '@cassiopeia/server'
 import { openStore } from '@cassiopeia/storage'
@@ -65,6 +66,14 @@ test('sdk: the options are changed while a batch runs: all its writes keep the f
     options.ttlMs = 60_000
     await written
     expect(await client.ttl(keys.at(-1)!)).toBe(Number.POSITIVE_INFINITY)
+  }))
+
+test('sdk: a Uint8Array of another realm, as under a test runner: it is a key like any other', () =>
+  cluster.run(async () => {
+    const key = runInNewContext('new Uint8Array([107])')
+    await client.withPrefix('realm:').set(key, 1)
+    await client.set(key, 2)
+    expect(await client.getMany(['realm:k', 'k'])).toEqual([1, 2])
   }))
 
 test('a node or a store: text or a list in place of options: one complaint', async () => {
