@@ -38,6 +38,12 @@ it('client: atomic writes at ALL: they wait for every replica, and are refused w
   await cluster.run(client.set('lasting', 1))
   await cluster.advance(1_000)
   expect(await writeAll('healthy')).toEqual(Array(5).fill('done'))
+  const { faults } = cluster.machine(2).disk
+  faults.quotaBytes = 0
+  await cluster.advance(12_000)
+  const { causes } = await cluster.run(client.increment('full', 1, all).catch((error) => error))
+  expect(causes).toContainEqual(expect.objectContaining({ node: contactPoints[2] }))
+  faults.clear()
   cluster.pause(2)
   expect(await writeAll('silent')).not.toContain('done')
   cluster.kill(2)

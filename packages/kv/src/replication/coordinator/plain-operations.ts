@@ -14,6 +14,7 @@ import {
   isTombstone,
   momentOf,
   NEVER,
+  type NodeCause,
   precedenceOf,
   type SerialAnswer,
   type StampText,
@@ -229,9 +230,10 @@ export function writeAsSerial(
       throw new CassioError('CASSIO_TIMEOUT', message, { applied: 'unknown' })
     }
     const result = await serial.runFor(homeRequest, run)
-    if (await serial.reach(key, level, deadlineMs)) return result
+    const causes: NodeCause[] = []
+    if (await serial.reach(key, level, deadlineMs, causes)) return result
     const message = `a majority has the write, but fewer than ${required} replicas have confirmed it`
-    throw new CassioError('CASSIO_TIMEOUT', message, { applied: 'unknown' })
+    throw new CassioError('CASSIO_TIMEOUT', message, { applied: 'unknown', causes })
   }
   write().then(
     (result) => {

@@ -16,6 +16,7 @@ import {
   type Moment,
   momentOf,
   NEVER,
+  type NodeCause,
   STAMP_BYTES,
   type StampText,
   stampText,
@@ -520,9 +521,15 @@ export class SerialService {
 
   /**
    * Waits until as many replicas as `level` requires have all changes that are decided by now.
+   * @param causes Gets the replicas that have not confirmed the changes.
    * @returns false if they do not have them in time.
    */
-  async reach(key: Buffer, level: ConsistencyCode, deadlineMs: number): Promise<boolean> {
+  async reach(
+    key: Buffer,
+    level: ConsistencyCode,
+    deadlineMs: number,
+    causes: NodeCause[] = [],
+  ): Promise<boolean> {
     if (!this.exceedsMajority(this.partitionOf(key), level)) return true
     // Run an empty operation to learn the stamp of a decided cell. The stamp of the caller's
     // operation would not do. It may be that of a refused round, and a cell above it may then lack
@@ -532,7 +539,13 @@ export class SerialService {
     if (typeof moment !== 'string') return false
     const isNewEnough = (cell?: Buffer) =>
       cell !== undefined && momentOf(stampText(cell, CELL_STAMP_AT)) >= moment
-    return this.awaitCell(key, level, isNewEnough, deadlineMs)
+    const confirmed = new Map<string, boolean>()
+    if (await this.awaitCell(key, level, isNewEnough, deadlineMs, undefined, confirmed)) return true
+    const message = 'the replica has not stored the change, or has not answered'
+    for (const [node, has] of confirmed) {
+      if (!has) causes.push({ node, code: 'CASSIO_TIMEOUT', message })
+    }
+    return false
   }
 
   /**
@@ -545,6 +558,7 @@ export class SerialService {
     isNewEnough: (cell: Buffer | undefined) => boolean,
     deadlineMs: number,
     kind?: AwaitReplicasParts['kind'],
+    confirmed?: AwaitReplicasParts['confirmed'],
   ): Promise<boolean> {
     const partition = this.partitionOf(key)
     const isMore = this.exceedsMajority(partition, level) || this.home?.reachesOutside(key, level)
@@ -554,6 +568,7 @@ export class SerialService {
       return await awaitReplicas(key, isNewEnough, deadlineMs, {
         acceptors: () => this.acceptors(partition, undefined, wanted),
         kind,
+        confirmed,
         timers: this.parts.ports.timers,
         time: this.parts.time,
         isClosed: () => this.closed,

@@ -23,6 +23,7 @@ import {
   isSerial,
   keyHash,
   NO_STAMP,
+  type NodeCause,
   type SerialAnswer,
   type SerialParams,
   STAMP_BYTES,
@@ -589,9 +590,10 @@ export class KeyService {
     level: ConsistencyCode,
     deadlineMs: number = this.deadlineMs(),
   ): Promise<void> {
-    if (await this.owner.coordinator.shared.serial!.reach(key, level, deadlineMs)) return
+    const causes: NodeCause[] = []
+    if (await this.owner.coordinator.shared.serial!.reach(key, level, deadlineMs, causes)) return
     const message = 'a majority has the change, but not all replicas of the consistency level'
-    throw new CassioError('CASSIO_TIMEOUT', message, { applied: 'unknown' })
+    throw new CassioError('CASSIO_TIMEOUT', message, { applied: 'unknown', causes })
   }
 
   /** Whether streams may have consumer groups. Members of an earlier release would refuse them. */

@@ -13,6 +13,8 @@ export interface AwaitReplicasParts {
   readonly acceptors: () => AcceptorSet
   /** The step that polls; `look` by default. */
   readonly kind?: StepKind | undefined
+  /** Records for each replica that was asked whether it has had such a cell. */
+  readonly confirmed?: Map<string, boolean> | undefined
   readonly timers: Timers
   readonly time: { refresh(): number }
   readonly isClosed: () => boolean
@@ -52,9 +54,10 @@ async function haveEnough(
   const acceptors = parts.acceptors()
   const look = new Step(parts.kind ?? StepKind.look, acceptors.epoch, acceptors.partition, key)
   const { isReached } = await askQuorum(acceptors, async (replica) => {
+    if (parts.confirmed?.has(replica.name) === false) parts.confirmed.set(replica.name, false)
     const { cell } = await askReplica(replica, look)
-    if (isNewEnough(cell)) return
-    throw new CassioError('CASSIO_FAILED', 'the replica has an older cell')
+    if (!isNewEnough(cell)) throw new CassioError('CASSIO_FAILED', 'the replica has an older cell')
+    parts.confirmed?.set(replica.name, true)
   })
   return isReached
 }
