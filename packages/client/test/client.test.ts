@@ -246,6 +246,14 @@ describe('client', () => {
     expect(last).toBe(299)
   })
 
+  it('client: concurrent batches have more calls than inFlightMax: all succeed', async () => {
+    const world = await World.make()
+    const client = await world.connected({ inFlightMax: 40 })
+    const keysOf = (batch: number) => Array.from({ length: 30 }, (_, n) => `${batch}:${n}`)
+    const batches = [1, 2, 3, 4, 5].map((batch) => client.delMany(keysOf(batch)))
+    expect((await world.run(Promise.all(batches))).flat()).toHaveLength(150)
+  })
+
   it('client: more calls than inFlightMax: CASSIO_OVERLOADED, nothing sent', async () => {
     const world = await World.make()
     const client = await world.connected({ inFlightMax: 10 })

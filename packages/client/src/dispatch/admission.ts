@@ -15,6 +15,8 @@ const ATOMIC_MAX = 200
 const ATOMIC_WEIGHT = 60
 /** Up to this many calls may wait for admission without the cluster counting as overloaded. */
 const BACKLOG_MIN = 128
+/** Above this share of `inFlightMax`, each batch makes one call at a time, so that none fails. */
+const BATCH_SHARE = 3 / 4
 /** Limits the CQL statements in flight, since a node takes only 256 calls from one connection. */
 const STATEMENTS_MAX = 128
 /** A larger statement counts as several. */
@@ -78,9 +80,9 @@ export class Admission {
     return overloadedError(`${inFlightMax} calls are in flight (inFlightMax)`)
   }
 
-  /** Whether a further call would have to wait, because too many bytes are in flight. */
+  /** Whether batches should hold their calls back: too many bytes or calls are in flight. */
   get isFull(): boolean {
-    return this.window.isFull
+    return this.window.isFull || this.load >= this.settings.inFlightMax * BATCH_SHARE
   }
 
   /** All operations in flight. They are tracked only in simulations. */

@@ -197,7 +197,7 @@ export class Dispatcher implements PoolOwner, OrderOwner {
     return this.admission.inFlight
   }
 
-  /** Whether a further call would have to wait, because too many bytes are in flight. */
+  /** See `Admission.isFull`. */
   get isFull(): boolean {
     return this.admission.isFull
   }

@@ -11,7 +11,7 @@ export interface BatchLimits {
   /** Whether the calls change nothing, so that a failed batch is never partly applied. */
   readonly isRead?: boolean
   /**
-   * Whether further calls would only queue, because too many bytes are in flight. The batch does
+   * Whether further calls might queue or be refused, because too much is in flight. The batch does
    * not begin them then, so that their timeouts do not start yet.
    */
   isFull(): boolean
