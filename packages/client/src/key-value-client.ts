@@ -238,7 +238,7 @@ export abstract class KeyValueClient {
    * Changes when the key's value expires: `{ ttlMs }` or `{ expiresAtMs }`, or
    * `{ ttlMs: Infinity }` for never. The value itself is kept, even one that is written at the same
    * time. A consistency level below QUORUM counts as QUORUM. After a lost answer, the call fails
-   * with `applied: 'unknown'` instead of changing the expiry of a value that may be newer.
+   * with `applied: 'unknown'` instead of shortening the life of a value that may be newer.
    * @returns whether the key has a value.
    * @throws CassioError CASSIO_INVALID from a node whose version lacks this call.
    * @example

@@ -49,7 +49,7 @@ describe('touch', () => {
     },
   )
 
-  it('touch: its answer is lost: the repeat does not change the expiry of a later value', async () => {
+  it('touch: its answer is lost: the repeat may extend a later value, but not expire it', async () => {
     await withCluster({ nodes: 1, seed: 1 }, async (cluster) => {
       const { simulation } = cluster
       const client = await connectClient(cluster)
@@ -57,13 +57,13 @@ describe('touch', () => {
       await cluster.run(async () => {
         await client.set('replaced', 'old')
         await client.set('kept', 'old')
-        await client.set('brief', 'old')
+        await client.set('session', 'old')
         simulation.setLink({ bytesPerMs: 0.01 }, 'node-0', 'client')
         const replaced = failure(client.touch('replaced', { expiresAtMs: 1 }))
         const kept = client.touch('kept', { ttlMs: 60_000 })
-        const brief = failure(client.touch('brief', { ttlMs: 3_600_000 }))
+        const session = client.touch('session', { ttlMs: 3_600_000 })
         await simulation.sleep(50)
-        await other.set('brief', 'new', { ttlMs: 30_000 })
+        await other.set('session', 'new', { ttlMs: 30_000 })
         expect(await other.has('replaced')).toBe(false)
         await other.set('replaced', 'new')
         simulation.setLink({ bytesPerMs: 100_000 }, 'node-0', 'client')
@@ -71,8 +71,8 @@ describe('touch', () => {
         expect(await kept).toBe(true)
         expect(await replaced).toMatchObject({ applied: 'unknown', isFinal: true })
         expect(await other.get('replaced')).toBe('new')
-        expect(await brief).toMatchObject({ applied: 'unknown', isFinal: true })
-        expect(await other.ttl('brief')).toBeLessThan(30_000)
+        expect(await session).toBe(true)
+        expect(await other.ttl('session')).toBeGreaterThan(30_000)
       })
     })
   })

@@ -11,14 +11,11 @@ import type { KeyOperation } from '../../services/keys/key-operation'
 import type { NodeContext } from '../../services/keys/node-context'
 import { commitAtLevel } from './commit-level'
 
-/** `sinceMs` is the time of stamps, which may be this far ahead of the clocks after a crash. */
-const STAMP_LEAD_MS = 1_000
-
 /**
  * Changes or removes the expiry of a key, and keeps its value. This is the SDK's `touch`. It uses
  * `KeyService.update`, so concurrent writes are not lost.
  *
- * A repeated call does not change the expiry of a value that was written since its first attempt.
+ * A repeated call does not shorten the life of a value that was written since its first attempt.
  * That value may be the work of a client that has seen the first attempt's effect.
  *
  * @throws CassioError as reads and writes do.
@@ -38,12 +35,10 @@ export async function touch(
   const wantedMs = ttlMs === undefined ? expiresAtMs : wallMs + ttlMs
   const expiryMs = wantedMs === undefined ? 0 : Math.min(wantedMs, EXPIRY_MS_MAX)
   const isExpired = expiryMs !== 0 && expiryMs <= wallMs
-  const earliestMs = ttlMs === undefined ? expiryMs : (sinceMs ?? wallMs) + ttlMs - STAMP_LEAD_MS
-  /** Whether an earlier attempt may have set this expiry. */
-  const mayBeOwn = (ms: number) => ms >= earliestMs && ms <= expiryMs
   const change: KeyOperation<boolean> = (value) => {
     if (value === undefined) return { reply: false }
-    if (sinceMs !== undefined && mayBeSince(value.stamp, sinceMs) && !mayBeOwn(value.expiryMs)) {
+    const isShorter = (expiryMs || Infinity) < (value.expiryMs || Infinity)
+    if (isShorter && sinceMs !== undefined && mayBeSince(value.stamp, sinceMs)) {
       const message = 'the key has changed, and an earlier attempt may have been carried out'
       const advice = 'Read the key, and touch it again if it is the value that you meant.'
       throw new CassioError('CASSIO_TIMEOUT', message, {
