@@ -11,6 +11,9 @@ import type { KeyOperation } from '../../services/keys/key-operation'
 import type { NodeContext } from '../../services/keys/node-context'
 import { commitAtLevel } from './commit-level'
 
+/** The same `ttlMs` through two nodes may give expiries that differ by this much. */
+const CLOCK_SKEW_MS = 1_000
+
 /**
  * Changes or removes the expiry of a key, and keeps its value. This is the SDK's `touch`. It uses
  * `KeyService.update`, so concurrent writes are not lost.
@@ -31,14 +34,15 @@ export async function touch(
   if (!Object.hasOwn(ConsistencyLevel, String(level)) || !isTime(ttlMs) || !isTime(expiresAtMs)) {
     throw new CassioError('CASSIO_INVALID', 'the request names no level, or no time')
   }
-  const wallMs = node.wallMs()
-  const wantedMs = ttlMs === undefined ? expiresAtMs : wallMs + ttlMs
-  const expiryMs = wantedMs === undefined ? 0 : Math.min(wantedMs, EXPIRY_MS_MAX)
-  const isExpired = expiryMs !== 0 && expiryMs <= wallMs
   const change: KeyOperation<boolean> = (value) => {
     if (value === undefined) return { reply: false }
+    const wallMs = node.wallMs()
+    const wantedMs = ttlMs === undefined ? expiresAtMs : wallMs + ttlMs
+    const expiryMs = wantedMs === undefined ? 0 : Math.min(wantedMs, EXPIRY_MS_MAX)
     const isShorter = (expiryMs || Infinity) < (value.expiryMs || Infinity)
     if (isShorter && sinceMs !== undefined && mayBeSince(value.stamp, sinceMs)) {
+      const isAlike = ttlMs !== undefined && Math.abs(value.expiryMs - expiryMs) <= CLOCK_SKEW_MS
+      if (isAlike) return { reply: true }
       const message = 'the key has changed, and an earlier attempt may have been carried out'
       const advice = 'Read the key, and touch it again if it is the value that you meant.'
       throw new CassioError('CASSIO_TIMEOUT', message, {
@@ -47,7 +51,7 @@ export async function touch(
         advice,
       })
     }
-    if (isExpired) return { next: null, reply: true }
+    if (expiryMs !== 0 && expiryMs <= wallMs) return { next: null, reply: true }
     return value.expiryMs === expiryMs
       ? { reply: true }
       : { next: { ...value, expiryMs }, reply: true }
