@@ -179,7 +179,8 @@ export abstract class KeyValueClient {
    * const leftMs = await client.ttl('code:1')
    */
   async ttl(key: Key, options?: ReadOptions): Promise<number | undefined> {
-    const entry = await this.getEntry(key, options).catch(async (error: CassioError) => {
+    const undecoded = { ...options, valueEncoding: 'stored' } as const
+    const entry = await this.getEntry(key, undecoded).catch(async (error: CassioError) => {
       if (error.code !== 'CASSIO_VALUE_TOO_LARGE') throw error
       const { value: page } = await this.itemPages(key, { ...options, pageSize: 1 }).next()
       return page ?? undefined
