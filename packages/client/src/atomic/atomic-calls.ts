@@ -72,6 +72,10 @@ export class AtomicCalls {
     return this.caller.isInKeyspace
   }
 
+  wallMs(): number {
+    return this.caller.session.wallMs()
+  }
+
   /** A key's current value, and the stamp of its last change. */
   find(key: Buffer, options: HeldOptions): Promise<SerialAnswer> {
     return this.run(key, { do: 'get' }, options)

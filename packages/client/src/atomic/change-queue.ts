@@ -26,6 +26,8 @@ export interface ChangeCalls {
   send(params: SerialParams, options: HeldOptions): Promise<SerialAnswer>
   /** Pauses for a while, longer after more attempts. */
   backOff(attempt: number): Promise<unknown>
+  /** An estimate of the nodes' time. */
+  wallMs(): number
   readonly tracing?: CallTracing | undefined
   readonly isInKeyspace?: boolean
 }
@@ -65,6 +67,8 @@ const BATCH_CHANGES_MAX = 1_024
 const FUNCTION_WAIT_MS = 10
 /** The time limit for all functions of one round. It bounds the work that a conflict repeats. */
 const ROUND_MS = 100
+/** An expiry this near may have passed by the nodes' clocks. */
+const EXPIRY_MARGIN_MS = 1_000
 /** A change fails after this many conflicts in a row with other clients' writes to its key. */
 const CONFLICTS_MAX = 64
 
@@ -174,8 +178,8 @@ class ChangeQueue {
   }
 
   /**
-   * Calls each change's function in order. When the round runs out of time, the remaining changes
-   * return to the front of the queue.
+   * Calls each change's function in order. When the round runs out of time, or a change may have
+   * expired the key, the remaining changes return to the front of the queue.
    */
   private async decideAll(
     changes: readonly PendingChange[],
@@ -187,7 +191,10 @@ class ChangeQueue {
     let yieldAtMs = clock.monotonicMs() + FUNCTION_WAIT_MS
     for (const [i, change] of changes.entries()) {
       if (change.isOver) continue
-      if (round.asked.length > 0 && clock.monotonicMs() > Math.min(endMs, yieldAtMs)) {
+      const isLate = round.asked.length > 0 && clock.monotonicMs() > Math.min(endMs, yieldAtMs)
+      const expiryMs = round.next?.expiryMs ?? 0
+      const isNewExpiry = expiryMs > 0 && expiryMs !== found?.expiryMs
+      if (isLate || (isNewExpiry && expiryMs < this.calls.wallMs() + EXPIRY_MARGIN_MS)) {
         this.waiting.unshift(...changes.slice(i))
         break
       }
