@@ -547,7 +547,6 @@ export class CoreCalls {
     const { node } = this.parts
     const { keyspaces } = node.coordinator.shared
     return {
-      wallMs: node.wallMs(),
       valueBytesMax: node.settings.valueBytesMax,
       deadlineMs,
       isFirst,

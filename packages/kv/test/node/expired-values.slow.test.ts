@@ -81,3 +81,29 @@ describe('expired values in a cluster', () => {
     })
   })
 })
+
+test('expired values: an update expires its key: concurrent updates find no value', () =>
+  withCluster({ nodes: 1, seed: 1 }, async (cluster) => {
+    const client = await connectClient(cluster)
+    const take = () => client.update('code', (code) => code, { expiry: { expiresAtMs: 1 } })
+    const add = () => client.update<number>('code', (n = 0) => n + 1)
+    await cluster.run(client.set('code', 5))
+    expect(await cluster.run(Promise.all([take(), take(), add()]))).toEqual([5, undefined, 1])
+    expect(await cluster.run(client.get('code'))).toBe(1)
+  }))
+
+test('expired values: claims wait for longer than their time to live: it begins when they run', () =>
+  withCluster({ nodes: 3, seed: 1 }, async (cluster) => {
+    const clients = []
+    for (const name of KEYS.slice(0, 8)) clients.push(await connectClient(cluster, { name }))
+    const slowDisks = (factor: number) => {
+      for (const i of [0, 1, 2]) cluster.machine(i).disk.faults.slowFactor = factor
+    }
+    slowDisks(1_500)
+    const claims = clients.map((client) => client.set('k', 1, { ifAbsent: true, ttlMs: 50 }))
+    await cluster.advance(100)
+    slowDisks(1)
+    const receipts = await cluster.run(Promise.all(claims))
+    // The first claim may have run before the wait, and expired during it.
+    expect(receipts.filter(({ applied }) => applied).length).toBeLessThanOrEqual(2)
+  }))

@@ -30,7 +30,7 @@ const SNAPSHOT_BYTES_MAX = 4 * 1024 * 1024
 export async function answerTransaction(
   transactions: Pick<TransactionCoordinator, 'run'>,
   given: unknown,
-  { wallMs, valueBytesMax, deadlineMs, keyspaces, epoch }: SerialCallOptions,
+  { valueBytesMax, deadlineMs, keyspaces, epoch }: SerialCallOptions,
   forwarder?: (
     deadlineMs: number,
     keys: readonly Buffer[],
@@ -54,7 +54,7 @@ export async function answerTransaction(
     for (const { key, value } of writes) {
       const isFull = value !== null && keyspaces.quotaRefusalOf(key) !== undefined
       if (isFull) keyspaces.checkGrowth(key, value, view.find(key).value)
-      view.change(key, value && asWrite(key, expiring(key, value, { keyspaces, wallMs })))
+      view.change(key, value && asWrite(key, expiring(key, value, keyspaces)))
     }
     return { applied: true }
   }

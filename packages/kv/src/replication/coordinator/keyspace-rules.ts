@@ -152,11 +152,10 @@ export class KeyspaceRules {
   givenExpiryOf(
     key: Uint8Array,
     { expiryMs, ttlMs }: { expiryMs?: number | undefined; ttlMs?: number | undefined },
-    wallMs: number,
   ): number {
     if (ttlMs === undefined) return this.expiryOf(key, expiryMs || DEFAULT_EXPIRY)
     if (ttlMs === Number.POSITIVE_INFINITY) return 0
-    return Math.min(Math.floor(wallMs) + ttlMs, EXPIRY_MS_MAX)
+    return Math.min(Math.floor(this.wallMs()) + ttlMs, EXPIRY_MS_MAX)
   }
 
   private byId(id: number): Keyspace | undefined {

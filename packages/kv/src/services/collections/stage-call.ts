@@ -40,13 +40,13 @@ export async function answerStage(
     return { generation: Buffer.from(id, 'latin1') }
   }
   const { pages, generation, expiresAtMs, ttlMs, unlessNewerThan } = params
-  const wantedMs = keyspaces.givenExpiryOf(key, { expiryMs: expiresAtMs, ttlMs }, node.wallMs())
   const commit = (keys: TransactionKeys): StageAnswer => {
     const found = keys.find(key)
     // An earlier attempt has succeeded, and its answer was lost.
     if (generationOf(found) === generation.toString('latin1')) return {}
     const isNewer = unlessNewerThan !== undefined && keys.stampOf(key) > unlessNewerThan
     if (isNewer || (params.ifAbsent === true && found !== undefined)) return { isSuperseded: true }
+    const wantedMs = keyspaces.givenExpiryOf(key, { expiryMs: expiresAtMs, ttlMs })
     staging.commit(keys, pages, Math.min(wantedMs, EXPIRY_MS_MAX))
     return {}
   }

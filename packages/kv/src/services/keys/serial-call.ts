@@ -47,7 +47,6 @@ const DONE: SerialAnswer = Object.freeze({ applied: true })
 const CHAINS = new WeakMap<SerialService, CallChains>()
 
 export interface SerialCallOptions {
-  readonly wallMs: number
   readonly valueBytesMax: number
   readonly deadlineMs: number
   /** Whether the call comes directly from a client, and was not forwarded by another node. */
@@ -159,7 +158,10 @@ async function carryOut(
   } else if (command.do === 'collection') {
     answer = await options.changeCollection(key, command, epoch, runInOrder)
   } else {
-    const operation = operationOf(key, withExpiry(key, command, options), keyspaces, epoch)
+    // A time to live begins when the operation runs. Otherwise operations that have waited would
+    // store values that have expired already, and each would find the key empty.
+    const operation: Task['run'] = (keyState, stamp) =>
+      operationOf(key, withExpiry(key, command, keyspaces), keyspaces, epoch)(keyState, stamp)
     const isConditional =
       command.do === 'count' || ('when' in command && command.when !== undefined)
     // 'fence' changes only the key's fencing token, which `runUnlessIdle` would not notice.
@@ -292,21 +294,16 @@ function isKind(kind: unknown): boolean {
   return (Object.values(ValueKind) as unknown[]).includes(kind)
 }
 
-function withExpiry(key: Buffer, command: KeyCommand, options: SerialCallOptions): KeyCommand {
-  const { keyspaces, wallMs } = options
-  if (command.do === 'set') return { ...command, value: expiring(key, command.value, options) }
+function withExpiry(key: Buffer, command: KeyCommand, keyspaces: KeyspaceRules): KeyCommand {
+  if (command.do === 'set') return { ...command, value: expiring(key, command.value, keyspaces) }
   if (command.do !== 'count' || command.ttlMs === undefined) return command
-  return { ...command, expiryMs: keyspaces.givenExpiryOf(key, command, wallMs) }
+  return { ...command, expiryMs: keyspaces.givenExpiryOf(key, command) }
 }
 
 /** Turns a value's time to live, or else that of its keyspace, into an expiry time. */
-export function expiring(
-  key: Buffer,
-  given: GivenValue,
-  { keyspaces, wallMs }: Pick<SerialCallOptions, 'keyspaces' | 'wallMs'>,
-): GivenValue {
+export function expiring(key: Buffer, given: GivenValue, keyspaces: KeyspaceRules): GivenValue {
   const { ttlMs: _, ...value } = given
-  return { ...value, expiryMs: keyspaces.givenExpiryOf(key, given, wallMs) }
+  return { ...value, expiryMs: keyspaces.givenExpiryOf(key, given) }
 }
 
 /** Like `expiring`, but without the keyspace's default, for a value that is removed otherwise. */
