@@ -86,6 +86,18 @@ export function keyCommandsOf(group: CommandSpec['group'], idleNames?: RegExp) {
   }
 }
 
+/**
+ * Returns a plan whose `wallMs` is the time at which the command runs, as in Redis. Otherwise a
+ * command that has waited would store a value that has expired already.
+ */
+export function timedAtRun(plan: KeyPlan): KeyPlan {
+  return (args, context, key) => {
+    // Wrong arguments are refused before the key is read.
+    plan(args, context, key)
+    return (found) => plan(args, { ...context, wallMs: context.clock.wallMs() }, key)(found)
+  }
+}
+
 function encodedBytes(reply: Reply): number {
   return reply instanceof Encoded ? reply.bytes.length : 0
 }

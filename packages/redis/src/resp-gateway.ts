@@ -42,7 +42,9 @@ import { KeyWaiters } from './watching/key-waiters'
 
 /** What a single-key command may use, besides the key's value, to compute its result. */
 export interface PlanContext {
+  /** When the command was planned. It may run much later: see `timedAtRun`. */
   readonly wallMs: number
+  readonly clock: { wallMs(): number }
   readonly valueBytesMax: number
   /** Returns a random number from a uniform distribution, 0 <= n < 1. */
   readonly unit: () => number
@@ -264,7 +266,8 @@ export class RespGateway {
     const { node, onSqueezed } = this
     const { valueBytesMax } = node.settings
     const { canGroup, hasLargeCollections: canBeLarge } = this.keyService
-    return { wallMs: node.wallMs(), valueBytesMax, unit, canGroup, canBeLarge, onSqueezed }
+    const wallMs = node.wallMs()
+    return { wallMs, clock: node, valueBytesMax, unit, canGroup, canBeLarge, onSqueezed }
   }
 
   private readonly unit = (): number => this.random.unit()

@@ -5,7 +5,8 @@ import { HybridClock } from '../../../packages/kv/src/base/clock/hybrid-clock'
 import { Stamper } from '../../../packages/kv/src/base/clock/stamper'
 import { ClientSession } from '../../../packages/kv/src/protocols/native/client-session'
 import { ReplicaService } from '../../../packages/kv/src/replication/replica/replica-service'
-import { all, LOST, type PlantedBug, replace } from './planted-bug'
+import { RespGateway } from '../../../packages/redis/src/resp-gateway'
+import { all, around, LOST, type PlantedBug, replace } from './planted-bug'
 
 /** Does what it did, and says nothing. */
 function dropAnswer(original: (...args: unknown[]) => unknown) {
@@ -121,5 +122,15 @@ export const CLOCK_BUGS: readonly PlantedBug[] = [
         replace(ClientSession, 'mayBegin', timeless('node')),
       )
     },
+  },
+  {
+    // Seeds seldom let several claims of one key wait for longer than their time to live.
+    rig: 'tests',
+    name: 'a time to live begins when its command arrives',
+    suites: ['test/sim/scenarios/waiting-claims'],
+    plant: around(RespGateway, 'planContextWith', (_, original, unit) => {
+      const context = original(unit)
+      return { ...context, clock: { wallMs: () => context.wallMs } }
+    }),
   },
 ]

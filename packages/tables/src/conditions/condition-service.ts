@@ -145,7 +145,7 @@ export class ConditionService implements ConditionStore {
       ])
       sentAlong = local.cells
     }
-    const request = { kind: 'change', subject, timestamp, sentAlong } as const
+    const request = { kind: 'change', subject, timestamp, boundMs: wallMs, sentAlong } as const
     const answer = await this.ask(place, request, wantsCells, deadlineMs)
     invariant(answer.kind !== 'page', 'a change is not answered with a page')
     if (answer.kind === 'failed') return { isApplied: false, rows: answer.rows }

@@ -31,7 +31,7 @@ import { tableGoneError } from '../rows/table-gone'
 import type { ConditionRules } from './condition-rules'
 import type { HeaderPlace, HeaderStore, SettledHeader } from './header-store'
 import type { Job } from './job'
-import type { LeaderAnswer } from './leader-request'
+import { type LeaderAnswer, timedAt } from './leader-request'
 import { NamedRows, readCovered } from './named-rows'
 import { atOneMoment, LARGEST_SNAPSHOT } from './one-moment'
 import type { ConditionParts } from './parts'
@@ -195,7 +195,8 @@ export class GroupRound {
     const changes = this.jobs.flatMap((job) => {
       const { request } = job
       if (request.kind !== 'change') return []
-      const { subject, timestamp } = request
+      const { timestamp, boundMs } = request
+      const subject = timedAt(request.subject, wallMs, boundMs)
       return { job, change: subject.table === table ? subject : { ...subject, table }, timestamp }
     })
     const { partitionKey } = changes[0]!.change

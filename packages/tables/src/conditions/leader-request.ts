@@ -11,6 +11,8 @@ export type LeaderRequest = {
       readonly subject: PartitionChange
       /** The driver's timestamp. */
       readonly timestamp: bigint
+      /** The time from which the change's expiries were computed. Earlier releases send none. */
+      readonly boundMs?: number
     }
   | {
       readonly kind: 'read'
@@ -31,6 +33,27 @@ export type LeaderAnswer =
  * weight also keeps a message below MessagePack's limit on elements.
  */
 const ITEM_BYTES = 16
+
+/**
+ * Returns a change whose times to live begin at `wallMs`, when its conditions are tested. Otherwise
+ * changes that have waited would write rows that have expired already, and each would find none.
+ */
+export function timedAt(
+  change: PartitionChange,
+  wallMs: number,
+  boundMs = wallMs,
+): PartitionChange {
+  const seconds = Math.floor(wallMs / 1000) - Math.floor(boundMs / 1000)
+  if (!(seconds > 0)) return change
+  const delayed = <Part extends object>(part: Part): Part =>
+    'expiry' in part && part.expiry ? { ...part, expiry: Number(part.expiry) + seconds } : part
+  const effects = change.effects.map(({ target, entries, edits }) => ({
+    target,
+    entries: entries.map(delayed),
+    edits: edits.map(delayed),
+  }))
+  return { ...change, effects }
+}
 
 /** Estimates the memory of a request. */
 export function weightOfRequest({ subject, sentAlong }: LeaderRequest): number {

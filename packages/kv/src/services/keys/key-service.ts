@@ -505,8 +505,7 @@ export class KeyService {
     const { shared } = this.owner.coordinator
     const { bytes, kind } = command.do === 'set' ? command.value : NOTHING
     checkSizes(key, bytes, kind, this.valueBytesMax)
-    const timed = this.nextValues.toCommand(key, command)
-    const operation = whileWaiting(client, operationOf(key, timed, shared.keyspaces))
+    const operation = whileWaiting(client, operationOf(key, command, shared.keyspaces))
     const { forwarded } = shared.keyspaces
     const serial = shared.serial!
     const runHere = ({ token, isRepeat }: SerialParams) =>
@@ -518,7 +517,7 @@ export class KeyService {
       isFar
         ? runFromOutside(
             serial,
-            { key, command: timed, token: serial.newToken(), ...forwarded },
+            { key, command, token: serial.newToken(), ...forwarded },
             { level, deadlineMs },
             runHere,
           )

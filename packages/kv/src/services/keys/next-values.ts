@@ -6,14 +6,12 @@ import {
   HEADER_KIND,
   ITEMS_TYPE_AT,
   invariant,
-  isKeyspaceKey,
   kindOfKey,
   type StoredValue,
   ValueKind,
 } from '@cassiopeia/protocol'
 import type { KeyspaceRules } from '../../replication/coordinator/keyspace-rules'
 import type { ElementSession } from '../../replication/headers/element-session'
-import type { KeyCommand } from '../../replication/paxos/operations/commands'
 import { JOURNAL_CELL_BYTES_MAX } from '../../replication/watch/change-journal'
 import type { FoundValue } from './key-operation'
 
@@ -47,14 +45,6 @@ export class NextValues {
     const expiryMs = this.parts.keyspaces.expiryOf(key, DEFAULT_EXPIRY)
     if (value.kind === HEADER_KIND) return new HeaderValue(headerOf(value, key), expiryMs)
     return { kind: value.kind, bytes: value.bytes, expiryMs }
-  }
-
-  /** Like `withExpiry`, for a command that may be forwarded to another node. */
-  toCommand(key: Buffer, command: KeyCommand): KeyCommand {
-    if (command.do !== 'set') return command
-    const value = this.withExpiry(key, command.value)
-    const isNever = value.expiryMs === 0 && isKeyspaceKey(key)
-    return { ...command, value: isNever ? { ...value, ttlMs: Number.POSITIVE_INFINITY } : value }
   }
 
   /**

@@ -158,10 +158,7 @@ async function carryOut(
   } else if (command.do === 'collection') {
     answer = await options.changeCollection(key, command, epoch, runInOrder)
   } else {
-    // A time to live begins when the operation runs. Otherwise operations that have waited would
-    // store values that have expired already, and each would find the key empty.
-    const operation: Task['run'] = (keyState, stamp) =>
-      operationOf(key, withExpiry(key, command, keyspaces), keyspaces, epoch)(keyState, stamp)
+    const operation = operationOf(key, command, keyspaces, epoch)
     const isConditional =
       command.do === 'count' || ('when' in command && command.when !== undefined)
     // 'fence' changes only the key's fencing token, which `runUnlessIdle` would not notice.
@@ -318,6 +315,9 @@ export function expiringWithoutDefault(
 /**
  * Returns the operation for a command, under the rules of the key's keyspace. If the command
  * creates the key and sets no expiry, the key gets the keyspace's time to live.
+ *
+ * A time to live begins when the operation runs. Otherwise operations that have waited would store
+ * values that have expired already, and each would find the key empty.
  */
 export function operationOf(
   key: Buffer,
@@ -325,7 +325,9 @@ export function operationOf(
   keyspaces: KeyspaceRules,
   epoch: number = keyspaces.epoch,
 ): (keyState: KeyState, stamp: StampText) => Effect {
-  if (!isKeyspaceKey(key)) return (keyState, stamp) => perform(command, keyState, stamp)
+  const run = (keyState: KeyState, stamp: StampText) =>
+    perform(withExpiry(key, command, keyspaces), keyState, stamp)
+  if (!isKeyspaceKey(key)) return run
   const setsNoExpiry =
     command.do === 'set'
       ? command.keepsExpiry === true
@@ -333,7 +335,7 @@ export function operationOf(
   return (keyState, stamp) => {
     // The keyspace may have been dropped while the operation waited, or this node's map was old.
     keyspaces.check(key, epoch)
-    const effect = perform(command, keyState, stamp)
+    const effect = run(keyState, stamp)
     const { next } = effect
     keyspaces.checkGrowth(key, next, keyState.value)
     if (!next || !setsNoExpiry || keyState.value !== undefined) return effect

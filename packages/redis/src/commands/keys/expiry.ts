@@ -8,7 +8,7 @@ import {
 } from '../../arguments/command-arguments'
 import { parseExpiryMs, type TimeUnit } from '../../arguments/expiry-time'
 import type { CommandSpec } from '../../command'
-import { keyCommand } from '../../key-command'
+import { keyCommand, timedAtRun } from '../../key-command'
 
 const NO_KEY = -2
 const NO_EXPIRY = -1
@@ -79,14 +79,14 @@ function expireCommand(name: string, unit: TimeUnit, since: string, summary: str
     summary,
     mayRace: true,
     mayBeIdle: true,
-    plan: ([time, ...options], { wallMs }) => {
+    plan: timedAtRun(([time, ...options], { wallMs }) => {
       const condition = parseCondition(options)
       const expiryMs = parseExpiryMs(time!, unit, wallMs, name)
       return (found) => {
         if (found === undefined || !condition(found.expiryMs, expiryMs)) return { reply: 0 }
         return { next: expiryMs <= wallMs ? null : { ...found, expiryMs }, reply: 1 }
       }
-    },
+    }),
   })
 }
 
@@ -135,10 +135,10 @@ function ttlCommand(
     since,
     summary,
     plan:
-      (_args, { wallMs }) =>
+      (_args, { clock }) =>
       (found) => {
         if (found === undefined) return { reply: NO_KEY }
-        return { reply: found.expiryMs === 0 ? NO_EXPIRY : answer(found.expiryMs, wallMs) }
+        return { reply: found.expiryMs === 0 ? NO_EXPIRY : answer(found.expiryMs, clock.wallMs()) }
       },
   })
 }

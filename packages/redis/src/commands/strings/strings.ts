@@ -14,7 +14,14 @@ import { parsePositiveExpiryMs } from '../../arguments/expiry-time'
 import { givenExpiryMs, parseSetOptions, type SetOptions } from '../../arguments/set-options'
 import type { CommandSpec } from '../../command'
 import { forEach, partlyDone, ReplySizeLimit } from '../../key-batch'
-import { type KeyCommandSpec, keyCommand, textOf, textValue, typeOf } from '../../key-command'
+import {
+  type KeyCommandSpec,
+  keyCommand,
+  textOf,
+  textValue,
+  timedAtRun,
+  typeOf,
+} from '../../key-command'
 import { multiKeyCommand } from '../../multi-key-command'
 import { OK, type Reply } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
@@ -122,11 +129,12 @@ export const STRING_COMMANDS: readonly CommandSpec[] = [
     summary: 'Returns the value of a key, and sets or removes its expiry time.',
     mayRace: true,
     mayBeIdle: true,
-    plan: (options, { wallMs }) => {
+    plan: (options, { clock }) => {
       const given = parseSetOptions('getex', options)
       return (found) => {
         const reply = textOf(found)
         if (found === undefined) return { reply }
+        const wallMs = clock.wallMs()
         const expiryMs = givenExpiryMs(given, 'getex', wallMs)
         if (expiryMs !== undefined) {
           return { next: expiryMs <= wallMs ? null : { ...found, expiryMs }, reply }
@@ -220,7 +228,12 @@ function pairsOf(args: readonly Buffer[], command: string): readonly (readonly [
 
 /** Defines a command like SET. It skips reading the old value unless an option needs it. */
 function withPlainWrite(spec: KeyCommandSpec): CommandSpec {
-  const command = keyCommand({ ...spec, mayRace: true, mayBeIdle: true })
+  const command = keyCommand({
+    ...spec,
+    plan: timedAtRun(spec.plan),
+    mayRace: true,
+    mayBeIdle: true,
+  })
   return {
     ...command,
     update: undefined,

@@ -94,6 +94,7 @@ export class StreamRunner {
     const args = words.map((word) => Buffer.from(String(word)))
     const planContext: PlanContext = {
       wallMs: this.wallMs,
+      clock: { wallMs: () => this.wallMs },
       valueBytesMax: 1024 * 1024,
       unit: () => 0,
       canGroup: true,

@@ -230,7 +230,6 @@ export class LeaseCalls {
       { key, value, isRewrite = false, wasStored }: (typeof writes)[number],
       index: number,
     ) => {
-      const next = value && expiringWithoutDefault(value, node.wallMs())
       const withinQuota = (keyState: KeyState, stored: StoredValue | null) => {
         const effect = FenceRules.write(keyState, fence, stored, { hasOwners, isRewrite })
         node.keyspaceRules.checkGrowth(key, effect.next, keyState.value)
@@ -241,6 +240,7 @@ export class LeaseCalls {
         // with a later stamp. Restoring a backup relies on this order: the record lists a key
         // before the stamp of the session's first write to that key.
         if (keyState.fence !== fence && momentOf(stamp) < listedAt) return { result: 'again' }
+        const next = value && expiringWithoutDefault(value, node.wallMs())
         if (firstFence === undefined) return withinQuota(keyState, next)
         if (FenceRules.isOfAnother(key, keyState, recordFences, firstFence, isRewrite))
           return { result: false }

@@ -98,7 +98,7 @@ function parseValue(name: string, parameter: Parameter, bytes: Buffer): unknown 
     case 'duration':
       if (parameter.mayBeNever && text === 'never') return Number.POSITIVE_INFINITY
       try {
-        return parseDuration(text)
+        return Math.min(parseDuration(text), EXPIRY_MS_MAX)
       } catch (error) {
         throw new HttpProblem(400, `${name}: ${(error as Error).message}`, {}, INVALID)
       }

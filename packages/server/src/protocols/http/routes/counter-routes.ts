@@ -1,4 +1,4 @@
-import { EXPIRY_MS_MAX, ValueKind } from '@cassiopeia/protocol'
+import { ValueKind } from '@cassiopeia/protocol'
 import { HttpProblem } from '../exchange/problem'
 import { type Route, route } from '../exchange/route'
 import { type HttpServices, KEYSPACE, keyIn, TIMEOUT } from '../exchange/services'
@@ -41,15 +41,13 @@ export function counterRoutes(services: HttpServices): readonly Route[] {
       409: { doc: 'The sum would not be between min and max. Nothing was changed.' },
     },
     async run(exchange, { by = 1, min, max, ttl, timeout }) {
-      const expiryMs =
-        ttl === undefined ? undefined : Math.min(Math.floor(node.wallMs()) + ttl, EXPIRY_MS_MAX)
       const command = {
         do: 'count',
         by: String(by),
         kind: ValueKind.messagePack,
         min: min?.toFixed(),
         max: max?.toFixed(),
-        expiryMs,
+        ttlMs: ttl,
       } as const
       const deadlineMs = services.deadlineMs(timeout)
       const { number } = await node.keyService.perform(

@@ -113,13 +113,13 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
       const when = writeCondition(exchange, key)
       const { body, deadlineMs } = await services.receiveValue(exchange, timeout)
       const { kind, bytes } = valueIn(exchange.header('content-type'), body, jsonForm(json))
-      const expiryMs = expiryAfter(ttl, node.wallMs())
-      const value = { kind, bytes, expiryMs }
       if (when === undefined) {
+        const value = { kind, bytes, expiryMs: expiryAfter(ttl, node.wallMs()) }
         const level = levelOf(exchange, consistency)
         confirm(exchange, await keyService.write(key, value, level, deadlineMs, exchange.session))
         return
       }
+      const value = { kind, bytes, expiryMs: 0, ...(ttl !== undefined && { ttlMs: ttl }) }
       answerConditional(
         exchange,
         await keyService.perform(
