@@ -57,7 +57,7 @@ function http(target: string, header: string): Connect {
 const PROTOCOLS: Readonly<Record<string, Connect>> = {
   sdk: async ({ cluster }, name) => {
     const client = await connectClient(cluster, { name })
-    return async (key) => (await client.set(key, 1, { ifAbsent: true, ttlMs: TTL_MS })).applied
+    return async (key) => (await client.set(key, 1, { ifAbsent: true, ttlMs: TTL_MS })).applied!
   },
   put: http('PUT /v1/keys/$?ttl=1s', 'If-None-Match: *\r\nContent-Length: 0'),
   counter: http('POST /v1/counters/$?ttl=1s&max=1', 'Content-Length: 0'),
