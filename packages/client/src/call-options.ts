@@ -377,6 +377,16 @@ export class UnknownOptionWarnings {
   }
 }
 
+/** A batch reads its options for each item, and the caller may have changed them by then. */
+export function copyOptions<Options>(options: Options): Options {
+  if (typeof options !== 'object' || options === null) return options
+  const inherited: Record<string, unknown> = {}
+  for (const name of [...OptionNames.write, ...OptionNames.value]) {
+    if (name in options) inherited[name] = options[name as keyof Options]
+  }
+  return Object.assign(Object.create(inherited), options)
+}
+
 /** @throws TypeError unless the option is a function or absent. */
 export function checkCallback(name: string, given: unknown): void {
   if (given !== undefined && typeof given !== 'function') {

@@ -4,6 +4,7 @@ import type { IncrementOptions, UnboundedIncrementOptions } from './atomic/count
 import {
   type CallOptions,
   checkNames,
+  copyOptions,
   type DeleteOptions,
   type DeletePrefixOptions,
   expiresAtOf,
@@ -29,7 +30,7 @@ import type { SortedSetHandle } from './collections/sorted-set-handle'
 import type { KeyLocation } from './connection/cluster-view'
 import { AnswerShape, type Entry, type WriteReceipt } from './dispatch/answers'
 import { explainUnsupported } from './failures'
-import { copyOptions, type DeletionReport, runAll } from './keys/batch'
+import { type DeletionReport, runAll } from './keys/batch'
 import { deleteByPrefix } from './keys/delete-prefix'
 import { type ItemsOptions, type ItemsPage, itemsOf, readPages } from './keys/items'
 import { encodeBound, encodeKey, type Key } from './keys/keys'

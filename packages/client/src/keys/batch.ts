@@ -1,6 +1,5 @@
 import { forEachLimited } from '@cassiopeia/env'
 import { CassioError, type ErrorDetails, errorToWire, type NodeCause } from '@cassiopeia/protocol'
-import { OptionNames } from '../call-options'
 import type { DeferredWrites, WriteBatch } from '../dispatch/order/deferred-writes'
 
 type Settled<T> = { readonly value: T } | { readonly error: unknown }
@@ -78,16 +77,6 @@ export async function runAll<I, T>(
   })
   if (hasFailed) throw batchError(settled, limits.isRead === true)
   return settled.map((each) => (each as { value: T }).value)
-}
-
-/** A batch reads its options for each item, and the caller may have changed them by then. */
-export function copyOptions<Options>(options: Options): Options {
-  if (typeof options !== 'object' || options === null) return options
-  const inherited: Record<string, unknown> = {}
-  for (const name of [...OptionNames.write, ...OptionNames.value]) {
-    if (name in options) inherited[name] = options[name as keyof Options]
-  }
-  return Object.assign(Object.create(inherited), options)
 }
 
 function batchError(settled: readonly Settled<unknown>[], isRead: boolean): unknown {
