@@ -8,6 +8,8 @@ export interface LinkOptions {
   tailProbability: number
   tailMaxMs: number
   bytesPerMs: number
+  /** A larger chunk arrives in pieces of this size, so that its receiver sees it grow. */
+  packetBytes: number
   /** The probability that the connection is reset: both ends get ECONNRESET. */
   resetProbability: number
   /**
@@ -31,6 +33,7 @@ export const linkDefaults: Readonly<LinkOptions> = Object.freeze({
   tailProbability: 0.001,
   tailMaxMs: 100,
   bytesPerMs: 125_000,
+  packetBytes: Number.POSITIVE_INFINITY,
   resetProbability: 0,
   splitProbability: 0,
   corruptProbability: 0,

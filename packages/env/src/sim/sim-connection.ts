@@ -230,6 +230,13 @@ export class SimConnection implements Connection {
    */
   private reshape(chunk: Buffer): Buffer[] {
     const { link } = this
+    const { packetBytes } = link.options
+    if (chunk.length > packetBytes) {
+      const length = Math.ceil(chunk.length / packetBytes)
+      return Array.from({ length }, (_, i) =>
+        chunk.subarray(i * packetBytes, (i + 1) * packetBytes),
+      )
+    }
     if (link.isHostile || !link.random.chance(link.options.splitProbability)) return [chunk]
     if (this.queue.length > 0 && link.random.chance(0.5)) {
       chunk = Buffer.concat([chunk, this.takeQueued()])
