@@ -30,6 +30,7 @@ import {
   RemoteClock,
   readLagMs,
   readUint32,
+  TransferProgress,
   unpack,
   VALUE_BYTES_MAX,
   type Welcome,
@@ -49,9 +50,8 @@ import { type HybridReading, NO_READING, nextReading } from './stamp-floor'
 const HANDSHAKE_TIMEOUT_MS = 5_000
 /** A connection is closed when the node owes an answer and has been silent for this long. */
 const SILENCE_MAX_MS = 10_000
-/** Within this time, a frame must be complete or grow by `FRAME_PROGRESS_BYTES`. */
+/** Within this time, an incomplete frame must advance: see `TransferProgress`. */
 const FRAME_ASSEMBLY_MAX_MS = 10_000
-const FRAME_PROGRESS_BYTES = 64 * 1024
 /** A slower PONG's clock reading is doubted: it may have lain unread while we were busy. */
 const PONG_DOUBT_MS = 100
 const ANSWER_ID_BYTES = 4
@@ -173,8 +173,9 @@ export class NodeConnection implements NodeHealth, NodeClock {
   /** The round trip of the last PING. `roundTripMs` is the shorter of the last two round trips. */
   private lastPingMs = Number.POSITIVE_INFINITY
   private roundTripMs = 0
-  /** When an incomplete frame last made progress, and how much had been read by then. */
-  private assembling = { frames: 0, bytes: 0, sinceMs: Number.POSITIVE_INFINITY }
+  private readonly progress = new TransferProgress()
+  /** When a tick last found that no frame had stalled. */
+  private advancedMs = Number.POSITIVE_INFINITY
   private failure: CassioError | undefined
 
   constructor(
@@ -299,14 +300,11 @@ export class NodeConnection implements NodeHealth, NodeClock {
    */
   tick(nowMs: number): void {
     if (!this.isOpen) return
-    const { assembling, reader } = this
-    const hasGrown = reader.arrivedBytes >= assembling.bytes + FRAME_PROGRESS_BYTES
-    if (!reader.assembling || reader.frames !== assembling.frames || hasGrown) {
-      assembling.frames = reader.frames
-      assembling.bytes = reader.arrivedBytes
-      assembling.sinceMs = nowMs
+    const { assembling, frames, arrivedBytes } = this.reader
+    if (this.progress.hasAdvanced(assembling ? frames : -1, arrivedBytes) || !assembling) {
+      this.advancedMs = nowMs
     }
-    if (nowMs - assembling.sinceMs > FRAME_ASSEMBLY_MAX_MS) {
+    if (nowMs - this.advancedMs > FRAME_ASSEMBLY_MAX_MS) {
       this.close(
         protocolError(`a frame was not complete after ${formatDuration(FRAME_ASSEMBLY_MAX_MS)}`),
       )

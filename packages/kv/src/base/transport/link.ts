@@ -9,6 +9,7 @@ import {
   MessageType,
   Pong,
   pack,
+  TransferProgress,
 } from '@cassiopeia/protocol'
 import type { LinkTraces } from '../telemetry/tracing'
 import type { Flusher } from './flusher'
@@ -23,7 +24,7 @@ import type { Progress } from './progress-watch'
  * refusal can always be sent.
  */
 const VALUES_SHARE = 7 / 8
-/** How often a client gets a sign of life while its frame arrives. It waits 10 s for one. */
+/** How often a caller gets a sign of life while its frame arrives. It waits 10 s for one. */
 const SIGN_OF_LIFE_MS = 2_000
 
 /** Messages whose buffer is valid during the call only: see `LinkOwner`. */
@@ -69,10 +70,7 @@ export class Link implements InputHolder, OutputHolder, Progress {
   readonly writer: FrameWriter
   readonly reader: FrameReader
   closed = false
-  /**
-   * When the last whole message arrived, in monotonic milliseconds. Bytes alone are no sign of a
-   * working link: if a frame's length is damaged, everything that follows is taken for its body.
-   */
+  /** When a message last arrived or advanced (`TransferProgress`), in monotonic milliseconds. */
   lastReceivedMs: number
   /** The size of answers that are still being put together. */
   heldBytes = 0
@@ -83,7 +81,9 @@ export class Link implements InputHolder, OutputHolder, Progress {
   /** This node's lag. Set on accepted links whose caller knows the message LAG. */
   lag: { readonly lagMs: number } | undefined
   private sentLagMs = 0
-  private signOfLifeMs = 0
+  private readonly progress = new TransferProgress()
+  /** When the last whole message arrived, or the last sign of life was sent. */
+  private signOfLifeMs = Number.POSITIVE_INFINITY
   /** The link's part of the node's memory for answers. Only links of clients have one. */
   private share: OutputShare | undefined
   /** The link's part of the node's memory for large requests. Only links of clients have one. */
@@ -173,7 +173,7 @@ export class Link implements InputHolder, OutputHolder, Progress {
     if (this.traffic !== undefined) this.traffic.receivedBytes += chunk.length
     if (this.lag !== undefined && this.lag.lagMs !== this.sentLagMs) this.sendLag(this.lag.lagMs)
     this.reader.push(chunk)
-    if (this.input !== undefined && this.reader.assembling) this.showLife()
+    if (this.reader.assembling) this.onPartialFrame()
     this.input?.count(this.reader.arrivedBytes, 0)
     if (this.input?.isWaiting === true) this.updateReading()
     const fault = this.reader.fault
@@ -308,12 +308,16 @@ export class Link implements InputHolder, OutputHolder, Progress {
     this.owner.onLinkClosed(error)
   }
 
-  /** A client's PING waits behind its large frame. Clients ignore a PONG with the token 0. */
-  private showLife(): void {
+  /** Keeps both ends from taking a slow transfer for silence. */
+  private onPartialFrame(): void {
     const { nowMs } = this.time
-    if (nowMs - Math.max(this.lastReceivedMs, this.signOfLifeMs) < SIGN_OF_LIFE_MS) return
+    const { frames, arrivedBytes } = this.reader
+    if (this.progress.hasAdvanced(frames, arrivedBytes)) this.lastReceivedMs = nowMs
+    if (nowMs - this.signOfLifeMs < SIGN_OF_LIFE_MS) return
     this.signOfLifeMs = nowMs
-    this.send(MessageType.PONG, Buffer.alloc(Pong.bytes))
+    // The caller's PING waits behind its frame. Only clients ignore a PONG with the token 0.
+    if (this.input !== undefined) this.send(MessageType.PONG, Buffer.alloc(Pong.bytes))
+    else if (this.lag !== undefined) this.sendLag(this.lag.lagMs)
   }
 
   /** The lag leaves with the answers to the caller's messages, so idle callers cost nothing. */
@@ -363,6 +367,7 @@ export class Link implements InputHolder, OutputHolder, Progress {
 
   private readonly dispatch = (type: number, buffer: Buffer, from: number, to: number): void => {
     this.lastReceivedMs = this.time.nowMs
+    this.signOfLifeMs = this.lastReceivedMs
     if (type !== MessageType.PING) {
       this.owner.onMessage(type, buffer, from, to)
     } else if (to - from === 8) {

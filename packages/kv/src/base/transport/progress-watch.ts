@@ -1,4 +1,5 @@
 import type { Connection, Timer, Timers } from '@cassiopeia/env'
+import { TransferProgress } from '@cassiopeia/protocol'
 
 export interface Progress {
   readonly closed: boolean
@@ -22,8 +23,6 @@ export interface Progress {
  * system may report progress only when a whole batch of output has been sent.
  */
 const STALLED_CHECKS_MAX = 6
-/** A message that grows by this much between two checks is on a slow link, and is not late. */
-const PROGRESS_BYTES = 64 * 1024
 
 /**
  * Checks a connection every `frameTimeoutMs`. An incoming message is late if it had begun by the
@@ -31,8 +30,7 @@ const PROGRESS_BYTES = 64 * 1024
  * it has read nothing for several checks, while the output is full or the connection is closed.
  */
 export class ProgressWatch {
-  private messagesAtLastCheck = -1
-  private arrivedAtLastCheck = 0
+  private readonly input = new TransferProgress()
   private sentAtLastCheck = -1
   private stalledChecks = 0
   private timer: Timer
@@ -68,14 +66,12 @@ export class ProgressWatch {
       return
     }
     const { arrivedBytes = 0 } = this.progress
-    const hasGrown = arrivedBytes >= this.arrivedAtLastCheck + PROGRESS_BYTES
-    if (!paused && assembling && !hasGrown && messages === this.messagesAtLastCheck) {
+    const isAwaited = assembling && !paused
+    if (!this.input.hasAdvanced(isAwaited ? messages : -1, arrivedBytes) && isAwaited) {
       this.onLate()
       return
     }
-    this.arrivedAtLastCheck = arrivedBytes
     this.sentAtLastCheck = sentBytes
-    this.messagesAtLastCheck = assembling && !paused ? messages : -1
     this.timer = this.arm()
   }
 }

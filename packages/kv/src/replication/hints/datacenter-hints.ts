@@ -2,7 +2,7 @@ import { cellSize, ReplicaOutcome, totalLength, WriteMode } from '@cassiopeia/pr
 import type { LoopTime } from '../../base/transport/loop-time'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { remoteReplicasOf, seatsAmong } from '../../cluster/topology/row-levels'
-import { chooseReceiver, REMOTE_WRITE_MS, sendThrough } from '../replica/relay-channel'
+import { chooseReceiver, HINT_MS, REMOTE_WRITE_MS, sendThrough } from '../replica/relay-channel'
 import { cellBody, mutationBody, type ReplicaCall } from '../replica/replica-channel'
 import { isSettling } from './hint-replay'
 import type { Hints } from './hints'
@@ -113,13 +113,13 @@ export class DatacenterHints {
     }
   }
 
-  /** Forgets unanswered hints that are so old that `HintReplay` no longer waits for them. */
+  /** Forgets unanswered hints that can no longer reach their replicas. */
   private sweep(): void {
     const { nowMs } = this.parts.time
     if (nowMs < this.sweptMs + REMOTE_WRITE_MS) return
     this.sweptMs = nowMs
     for (const [token, { sentMs }] of this.sent) {
-      if (sentMs > nowMs - 2 * REMOTE_WRITE_MS) return
+      if (sentMs > nowMs - HINT_MS) return
       this.sent.delete(token)
     }
   }

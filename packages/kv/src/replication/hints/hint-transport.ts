@@ -10,7 +10,7 @@ import type { CellStore } from '@cassiopeia/storage'
 import type { LoopTime } from '../../base/transport/loop-time'
 import type { RemoteRate } from '../../base/transport/remote-rate'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
-import { backlogOf } from '../replica/relay-channel'
+import { backlogOf, HINT_MS } from '../replica/relay-channel'
 import { type ReplicaCall, sendCell, sendMutation } from '../replica/replica-channel'
 import { DatacenterHints } from './datacenter-hints'
 import type { HintOwner, Hints } from './hints'
@@ -21,8 +21,6 @@ import { DATACENTER_ID_PREFIX, hintIdsOf } from './missed-writes'
  * the slots from this value upwards. Lower slots belong to the coordinator's operations.
  */
 const FIRST_SLOT = 2 ** 31
-/** The time that a hint has to reach its replica. A whole window of hints may be ahead of it. */
-const HINT_MS = 60_000
 /**
  * No hint goes to another datacenter while this many bytes are queued on the link. The writes of
  * clients have a higher limit, so they have priority on a slow link.

@@ -10,6 +10,8 @@ import { type ReplicaCall, sendBody, type WriteBody } from './replica-channel'
  * write that arrives late is as harmless as a hint.
  */
 export const REMOTE_WRITE_MS = 5_000
+/** The time that a hint has to reach its replica. A whole window of hints may be ahead of it. */
+export const HINT_MS = 60_000
 
 /**
  * Chooses the replica through which a write reaches a datacenter. The choice depends on the

@@ -6,12 +6,13 @@ import {
   ReplicaOutcome,
   ReplicaRequest,
   readUint32,
+  WriteMode,
   writeUint32,
 } from '@cassiopeia/protocol'
 import type { Link } from '../../base/transport/link'
 import type { LoopTime } from '../../base/transport/loop-time'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
-import { REMOTE_WRITE_MS } from './relay-channel'
+import { HINT_MS, REMOTE_WRITE_MS } from './relay-channel'
 import { readTrailer, SEAT_BYTES, trailerBytes } from './relay-format'
 import { sendBody } from './replica-channel'
 import type { ReplicaService } from './replica-service'
@@ -99,7 +100,8 @@ export class WriteRelay {
 
   private forward(link: Link, type: number, request: Buffer, seat: number): void {
     const slot = readUint32(request, ReplicaRequest.slot)
-    const untilMs = this.time.nowMs + REMOTE_WRITE_MS
+    const isHint = request[ReplicaRequest.mode] === WriteMode.hint
+    const untilMs = this.time.nowMs + (isHint ? HINT_MS : REMOTE_WRITE_MS)
     const sequence = readUint32(request, ReplicaRequest.sequence)
     const forward = { link, slot, sequence, seat, untilMs }
     this.lastSequence = (this.lastSequence + 1) >>> 0
@@ -126,8 +128,7 @@ export class WriteRelay {
     if (nowMs < this.sweptMs + SWEEP_INTERVAL_MS) return
     this.sweptMs = nowMs
     for (const [sequence, { untilMs }] of this.forwards) {
-      if (untilMs > nowMs) return
-      this.forwards.delete(sequence)
+      if (untilMs <= nowMs) this.forwards.delete(sequence)
     }
   }
 }
