@@ -1,6 +1,5 @@
 import { type Ports, tuningOf } from '@cassiopeia/env'
 import { type CassioError, invariant, MessageType } from '@cassiopeia/protocol'
-import { statementBytesOf } from '../connection/request'
 import { overloadedError } from '../failures'
 import { ByteWindow } from './byte-window'
 import { isExempt, type Operation } from './operation'
@@ -21,13 +20,6 @@ const BATCH_SHARE = 3 / 4
 const STATEMENTS_MAX = 128
 /** A larger statement counts as several. */
 const STATEMENT_BYTES = 32 * 1024
-/** A larger atomic operation is bounded by its bytes, like a plain write. */
-const ATOMIC_BYTES_MAX = 64 * 1024
-
-/** Whether a call counts towards `inFlightBytesMax`. */
-export function isWeighed({ body, bytes }: Operation): boolean {
-  return body.type !== MessageType.CALL || bytes > ATOMIC_BYTES_MAX
-}
 
 export interface AdmissionSettings {
   readonly inFlightMax: number
@@ -103,14 +95,10 @@ export class Admission {
    * @returns false when the operation has to wait for `onAdmitted`.
    */
   enter(operation: Operation, sharers: number): boolean {
-    const bytes = statementBytesOf(operation.body)
-    if (bytes > 0) return this.statementWindow.enter(operation, Math.max(bytes, STATEMENT_BYTES))
-    return this.windowOf(operation) === this.atomicWindow
-      ? this.atomicWindow.enter(operation, Math.ceil(ATOMIC_WEIGHT / Math.max(1, sharers)))
-      : this.window.enter(operation, this.weightOf(operation))
+    return this.windowOf(operation).enter(operation, this.weightOf(operation, sharers))
   }
 
-  /** Takes an atomic operation, a read or a write out of its window, which it will enter again. */
+  /** Takes an operation out of its window, which it will enter again. */
   suspend(operation: Operation): void {
     this.windowOf(operation).leave(operation)
   }
@@ -120,8 +108,7 @@ export class Admission {
     if (isExempt(operation.body)) this.exemptCalls -= 1
     invariant(this.exemptCalls >= 0 && this.inFlight >= this.exemptCalls, 'a call leaves once')
     this.operations?.delete(operation)
-    if (statementBytesOf(operation.body) > 0) this.statementWindow.leave(operation)
-    else this.windowOf(operation).leave(operation)
+    this.windowOf(operation).leave(operation)
     if (this.inFlight === 0) this.onIdle?.()
   }
 
@@ -132,8 +119,7 @@ export class Admission {
    * then write.
    */
   isCrowded(operation: Operation): boolean {
-    if (this.windowOf(operation) === this.atomicWindow)
-      return this.atomicWindow.backlog > BACKLOG_MIN
+    if (operation.window === 'atomic') return this.atomicWindow.backlog > BACKLOG_MIN
     return this.window.backlog > BACKLOG_MIN && !this.window.first!.isInBurst
   }
 
@@ -150,13 +136,15 @@ export class Admission {
     })
   }
 
-  private windowOf(operation: Operation): ByteWindow<Operation> {
-    return operation.isSerial && !isWeighed(operation) ? this.atomicWindow : this.window
+  private windowOf({ window }: Operation): ByteWindow<Operation> {
+    if (window === 'atomic') return this.atomicWindow
+    return window === 'statements' ? this.statementWindow : this.window
   }
 
-  private weightOf(operation: Operation): number {
-    const { body } = operation
-    if (body.type === MessageType.CALL) return isWeighed(operation) ? operation.bytes : 0
-    return body.type === MessageType.PUT ? body.bytes.length : this.window.usualAnswerBytes
+  private weightOf({ window, body, bytes }: Operation, sharers: number): number {
+    if (window === 'bytes')
+      return body.type === MessageType.GET ? this.window.usualAnswerBytes : bytes
+    if (window === 'atomic') return Math.ceil(ATOMIC_WEIGHT / Math.max(1, sharers))
+    return window === 'statements' ? Math.max(bytes, STATEMENT_BYTES) : 0
   }
 }

@@ -16,7 +16,6 @@ import type { DeadlineLimit } from '../connection/fixed-deadline'
 import type { NodeConnection } from '../connection/node-connection'
 import type { PoolNode } from '../connection/pool-node'
 import type { Body } from '../connection/request'
-import { statementBytesOf } from '../connection/request'
 import { hybridSince, markRepeat, raiseStamp } from '../connection/stamp-floor'
 import { TurnFlusher } from '../connection/turn-flusher'
 import type { DatacenterRouting, DatacenterSettings } from '../datacenters/datacenter-routing'
@@ -31,7 +30,7 @@ import {
 import { valueBytesMaxOf, valueBytesOf } from '../keys/values'
 import type { CallTrace } from '../tracing/call-trace'
 import { AbortListeners } from './abort-listeners'
-import { Admission, isWeighed } from './admission'
+import { Admission } from './admission'
 import { Alarm } from './alarm'
 import { type AnswerShape, isContended, readAnswer, readFault } from './answers'
 import {
@@ -390,6 +389,7 @@ export class Dispatcher implements PoolOwner, OrderOwner {
       ? nowMs + attemptLife(leftMs, lifeMs, writeLatencyMs, sentCount - shortages, travelMs)
       : deadlineMs
     invariant(attempt.deadlineMs <= deadlineMs + 1, 'an attempt ends with its call')
+    operation.sentBefore = operation.lastSent
     operation.lastSent = attempt
     const keyFloorMs = this.order.floorOf(operation, nowMs)
     if (operation.isWrite && sentCount === 0) operation.sinceMs = hybridSince(connection.hybrid)
@@ -420,7 +420,15 @@ export class Dispatcher implements PoolOwner, OrderOwner {
     const { operation, connection } = attempt
     const nowMs = connection.receivedMs
     if (operation.isDone) {
-      if (type === MessageType.FAULT) return
+      if (type === MessageType.FAULT) {
+        operation.cutShort(
+          attempt,
+          withoutStack(() => readFault(buffer.subarray(from, to))),
+          nowMs,
+        )
+        this.order.reviewLanesOf(operation)
+        return
+      }
       const { follows, shape, key } = operation
       const late = follows && (readAnswer(shape, key, type, buffer, from, to) as SerialAnswer)
       // In a chain, a result may also mean that an earlier attempt can still take effect.
@@ -527,7 +535,11 @@ export class Dispatcher implements PoolOwner, OrderOwner {
     }
     const isPlain = operation.binding === undefined && this.datacenters === undefined
     if (!isPlain && !this.prepare(operation, nowMs)) return
-    const node = this.chooseNode(operation, nowMs)
+    const best = this.chooseNode(operation, nowMs)
+    // A silent node is probably the missing replica. An attempt there would hold up the key.
+    const isFutile =
+      operation.isShortOfReplicas && operation.hasOneAttempt && !best?.isResponsive(nowMs)
+    const node = isFutile ? undefined : best
     const hasWriter = node !== undefined && !node.isReadOnly
     const awaitsWriter = !hasWriter && operation.mayChange && this.pool.awaitsWriter
     if (node !== undefined && !awaitsWriter) {
@@ -561,7 +573,7 @@ export class Dispatcher implements PoolOwner, OrderOwner {
     operation.askAllAgain()
     this.pause(operation, 'pause', nowMs)
     // No answer is on its way, and calls on other keys may have their replicas.
-    if (isWeighed(operation)) this.admission.suspend(operation)
+    this.admission.suspend(operation)
   }
 
   /** The best node is overloaded: sends the call to another node, or holds the call back. */
@@ -695,7 +707,7 @@ export class Dispatcher implements PoolOwner, OrderOwner {
     // This connection's login has ended, but the next connection may have new credentials.
     const isRenewable = error.code === 'CASSIO_UNAUTHORIZED' && this.pool.login.isRenewable
     // A CQL statement's error tells whether it may have run. During an upgrade, only some nodes can.
-    const isStatement = statementBytesOf(operation.body) > 0
+    const isStatement = operation.window === 'statements'
     const needsAnother = lacksReplicas(error) || (isStatement && isUnsupported(error))
     const usual = needsAnother
       ? 'askAnother'
@@ -708,6 +720,7 @@ export class Dispatcher implements PoolOwner, OrderOwner {
     const action = isRenewable || (lacksKeyspace && operation.binding) ? 'pause' : retry
     const isUnknown = operation.hasOneAttempt && error.applied === 'unknown'
     operation.end(attempt)
+    operation.cutShort(attempt, error, nowMs)
     operation.note(node.address, error)
     if (lacksReplicas(error)) operation.shortages += 1
     if (isUnknown && operation.isWrite && !operation.mayBeApplied)
@@ -814,7 +827,7 @@ export class Dispatcher implements PoolOwner, OrderOwner {
    */
   private wakeWaiting(operation: Operation, nowMs: number): void {
     if (operation.waiting === 'key') this.endStuckWrites(operation, nowMs)
-    else if (isWeighed(operation) && operation.weight === 0) this.admit(operation, nowMs)
+    else if (operation.window !== undefined && operation.weight === 0) this.admit(operation, nowMs)
     else if (operation.waiting !== 'window') this.dispatch(operation, nowMs)
     else if (operation.isInBurst || operation.isShortOfReplicas)
       operation.resumeMs = operation.deadlineMs

@@ -17,10 +17,10 @@ import type { DeadlineLimit } from '../connection/fixed-deadline'
 import type { NodeConnection } from '../connection/node-connection'
 import type { PoolNode } from '../connection/pool-node'
 import type { Body, OutgoingRequest } from '../connection/request'
-import { valueBytesOf } from '../keys/values'
 import type { CallTrace } from '../tracing/call-trace'
 import type { AnswerShape } from './answers'
 import type { SizedCall } from './byte-window'
+import { ATOMIC_METHODS, bytesOf, type WindowName, windowOf } from './call-terms'
 import { type Scheduled, UNSCHEDULED } from './deadline-queue'
 import type { Hold, KeyLane } from './order/lane'
 import { lacksReplicas } from './retry-policy'
@@ -93,13 +93,6 @@ const WRITING_METHODS: ReadonlySet<ControlMethod> = new Set([
   'lease-write',
   'lease-release',
 ])
-/**
- * Each call of these methods has a unique id, by which nodes recognise a repeat. Two attempts must
- * not be in flight together, because they would compete.
- */
-const ATOMIC_METHODS: ReadonlySet<ControlMethod> = new Set(['serial', 'lease-take', 'lease-write'])
-/** The assumed size of a control call, without the value of an atomic operation. */
-const CALL_BYTES = 1024
 
 /** Whether a request is exempt from `inFlightMax`: see `Admission.load`. */
 export function isExempt(body: Body): boolean {
@@ -156,6 +149,8 @@ export class Operation implements Scheduled, SizedCall, RoutableRequest<PoolNode
   /** The consistency level to send. A binding replaces `KEYSPACE_LEVEL` by the keyspace's level. */
   level: number
   lastSent: Attempt | undefined
+  /** The attempt that was sent before `lastSent`. */
+  sentBefore: Attempt | undefined
   /** The operation's place in `KeyOrder`. A call that is alone on its key has no `lanes`. */
   laneId = 0
   lanes: readonly KeyLane<Operation, Attempt>[] | undefined
@@ -177,9 +172,13 @@ export class Operation implements Scheduled, SizedCall, RoutableRequest<PoolNode
   private causes: NodeCause[] | undefined
 
   readonly deadlineMs: number
+  /** The request, and its terms (see `call-terms`). Only `setBody` changes them. */
+  body!: Body
+  bytes = 0
+  window: WindowName | undefined
 
   constructor(
-    public body: Body,
+    body: Body,
     /** The key's hash, or `ANY_NODE`. */
     public hash: number,
     readonly askedLevel: number,
@@ -192,6 +191,13 @@ export class Operation implements Scheduled, SizedCall, RoutableRequest<PoolNode
   ) {
     this.deadlineMs = startedMs + timeoutMs
     this.level = askedLevel
+    this.setBody(body)
+  }
+
+  setBody(body: Body): void {
+    this.body = body
+    this.bytes = bytesOf(body)
+    this.window = windowOf(body, this.bytes)
   }
 
   get signal(): AbortSignal | undefined {
@@ -309,13 +315,7 @@ export class Operation implements Scheduled, SizedCall, RoutableRequest<PoolNode
    * count: `MapRefresher` repeats them itself.
    */
   get isShortOfReplicas(): boolean {
-    return this.needsMap && this.refusal !== undefined && lacksReplicas(this.refusal)
-  }
-
-  get bytes(): number {
-    const { body } = this
-    if (body.type !== CALL) return body.bytes.length
-    return CALL_BYTES + (body.method === 'serial' ? valueBytesOf(body) : 0)
+    return this.refusal !== undefined && this.needsMap && lacksReplicas(this.refusal)
   }
 
   get verb(): string {
@@ -345,6 +345,16 @@ export class Operation implements Scheduled, SizedCall, RoutableRequest<PoolNode
     let younger = this.newest
     while (younger !== undefined && younger.older !== attempt) younger = younger.older
     if (younger !== undefined) younger.older = attempt.older
+  }
+
+  /**
+   * Ends the life of a write's last attempt if `error` says that it will never be applied. Later
+   * writes of the key then wait only for the attempt before it (`KeyLane.strays`).
+   */
+  cutShort(attempt: Attempt, error: CassioError, nowMs: number): void {
+    if (error.applied !== 'none' || !this.hasOneAttempt) return
+    const endMs = Math.max(nowMs, this.sentBefore?.deadlineMs ?? nowMs)
+    attempt.deadlineMs = Math.min(attempt.deadlineMs, endMs)
   }
 
   refuse(node: PoolNode, error: CassioError): void {

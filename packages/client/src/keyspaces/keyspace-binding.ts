@@ -87,7 +87,7 @@ export class KeyspaceBinding implements Binding {
       Object.assign(sent as object, changed, levels, commit)
     } else {
       const enter = plain.type === MessageType.PUT ? cellInKeyspace : wholeKey
-      operation.body = { type: plain.type, bytes: enter(id, plain.bytes) }
+      operation.setBody({ type: plain.type, bytes: enter(id, plain.bytes) })
       if (operation.askedLevel === KEYSPACE_LEVEL) operation.level = ConsistencyLevel[level]
     }
     const key = operation.routedKey

@@ -54,7 +54,7 @@ export function receiptOf({ stamp }: SerialAnswer, required: number): WriteRecei
 }
 
 function sendAs(write: Operation, body: Body, shape: AnswerShape): void {
-  write.body = body
+  write.setBody(body)
   write.shape = shape
   write.binding = write.binding?.copyFor(body)
 }

@@ -170,6 +170,11 @@ export class KeyOrder {
     }
   }
 
+  /** Called when the life of a stray attempt may have become shorter. */
+  reviewLanesOf({ lanes = [] }: Operation): void {
+    for (const lane of lanes) this.review(lane)
+  }
+
   /** The time that the operation's stamp or ballot must exceed; usually 0. */
   floorOf({ lanes, laneId, hold }: Operation, nowMs: number): number {
     const lane = hold === GIVEN_UP ? this.lanes.get(laneId) : lanes?.[0]

@@ -1,11 +1,6 @@
-import {
-  type CassioError,
-  type ConsistencyCode,
-  ConsistencyLevel,
-  MessageType,
-  requiredReplicas,
-} from '@cassiopeia/protocol'
+import { type CassioError, MessageType } from '@cassiopeia/protocol'
 import type { ClusterView } from '../../connection/cluster-view'
+import { needOf } from '../call-terms'
 import type { Operation } from '../operation'
 import { useOf } from './key-use'
 import { Hold } from './lane'
@@ -70,31 +65,4 @@ export function mayPass(read: Operation, stuck: Operation, view: ClusterView): b
         needOf(call, stuck, view) <= spare
   const { running, queue } = read.lanes![0]!
   return [...running].every(mayMiss) && queue.every(mayMiss)
-}
-
-/**
- * Ranks a call, or an `update`, by the replicas that it needs. A waiting call is not bound to its
- * keyspace yet, so the keyspace is taken from a call on the same key that was `sent`.
- */
-function needOf(call: Operation | undefined, sent: Operation, view: ClusterView): number {
-  const { QUORUM, ALL } = ConsistencyLevel
-  const { replicationFactor } = sent.keyspace ?? view.map
-  const rank = (code: number) => rankOf(code, replicationFactor, view.hasDatacenters)
-  const usual = sent.keyspace?.level ?? 'QUORUM'
-  if (call === undefined) return rank(QUORUM)
-  const { body, level } = call
-  if (body.type !== MessageType.CALL) return rank(level || ConsistencyLevel[usual])
-  const params = body.params as Record<string, ConsistencyLevel | undefined>
-  const name = body.method === 'touch' ? 'level' : 'commitLevel'
-  const code = name in params ? ConsistencyLevel[params[name] ?? usual] : QUORUM
-  return Math.max(rank(QUORUM), rank(code <= ALL ? code : QUORUM))
-}
-
-/** Ranks consistency levels. With datacenters, `replicas` counts only those of the home. */
-function rankOf(level: number, replicas: number, hasDatacenters: boolean): number {
-  const required = requiredReplicas(level as ConsistencyCode, replicas)
-  if (!hasDatacenters) return required
-  if (level === ConsistencyLevel.ALL) return replicas + 2
-  if (level === ConsistencyLevel.EACH_QUORUM) return replicas + 1
-  return level === ConsistencyLevel.LOCAL_QUORUM ? required - 1 / 2 : required
 }
