@@ -81,6 +81,39 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
       'allowed. The likely cause, not confirmed: the delay is near the limit of a slow leader, so ' +
       'nodes differ on it, and a key whose rounds conflict goes back to its first replica.',
   },
+  {
+    file: 'test/sim/slow-nodes/transfers.test.ts',
+    test: 'transfers: seeds: calls that have their replicas succeed',
+    seed: 724,
+    isStaged: true,
+    symptom: /age 0 ms.*: conditional set.*may have been done earlier/,
+    cause:
+      'The first attempt of a large conditional write assumes 1 MB/s, and ends as unknown on a ' +
+      'slower link. The name of the write has a time 200 ms in the past, and a plain write of the ' +
+      'key came after that time, so the repeat cannot tell whether the first attempt was done.',
+  },
+  {
+    file: 'test/sim/slow-nodes/transfers.test.ts',
+    test: 'transfers: seeds: calls that have their replicas succeed',
+    seed: 26,
+    isStaged: true,
+    symptom: /between nodes.*: conditional set.*CASSIO_TIMEOUT.*no success within/,
+    cause:
+      'The attempts of a large conditional write are too short for the links between nodes. The ' +
+      'likely cause, not confirmed: each leaves its copies of the value queued on those links, so ' +
+      'later attempts wait behind them. A cure must drop the messages of an attempt that has ended.',
+  },
+  {
+    file: 'test/sim/slow-nodes/transfers.test.ts',
+    test: 'transfers: seeds: calls that have their replicas succeed',
+    seed: 48,
+    isStaged: true,
+    symptom: /pause, behind get.*CASSIO_OVERLOADED.*not sent within/,
+    cause:
+      'A read at ALL that was sent before its replica counted as dead waits until its deadline. It ' +
+      'keeps its share of `inFlightBytesMax` meanwhile, which is 1 MiB before the first answer. A ' +
+      'cure must tell such a read from one at an overloaded node, which the window has to hold back.',
+  },
 ]
 
 export function knownFailuresOf(test: string): KnownFailure[] {

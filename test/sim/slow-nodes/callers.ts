@@ -22,9 +22,17 @@ export class CountsFrom {
 const KEYS = 200
 const ONE = { consistency: 'ONE' } as const
 
-export async function connectSdk(cluster: SimulatedCluster, name: string): Promise<CassioClient> {
+export async function connectSdk(
+  cluster: SimulatedCluster,
+  name: string,
+  inFlightBytesMax?: number,
+): Promise<CassioClient> {
   const { contactPoints } = cluster
-  const client = new CassioClient({ contactPoints, ports: cluster.clientPorts(name) })
+  const client = new CassioClient({
+    contactPoints,
+    ports: cluster.clientPorts(name),
+    inFlightBytesMax,
+  })
   await client.connect()
   return client
 }
