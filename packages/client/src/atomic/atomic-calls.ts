@@ -193,7 +193,7 @@ export class AtomicCalls {
     }
     const level =
       consistency === undefined ? this.caller.settings.writeLevel : codeOf(consistency) || QUORUM
-    // For the keyspace's level the name is undefined, and `KeyspaceBinding` fills it in.
+    // `KeyspaceBinding` replaces an undefined `commitLevel` by the keyspace's level.
     const named = level !== QUORUM && { commitLevel: consistencyName(level as ConsistencyCode) }
     return this.send({ key, command, token: '', ...named }, options)
   }

@@ -7,7 +7,7 @@ export class CallDeadline {
   readonly signal: AbortSignal | undefined
   /** Whether the caller has set a time limit. */
   readonly isGiven: boolean
-  /** For an update with a schema: whether it now awaits the schema, and not its own function. */
+  /** Whether an `update` is waiting for its schema's check, instead of the caller's function. */
   readonly isChecking: (() => boolean) | undefined
   private readonly timeoutMs: number
   private endMs: number

@@ -196,7 +196,7 @@ export class SchemaClient {
         const values = await this.inTime(checked, first)
         const limits = { window: windowSize, isFull: () => session.isFull }
         return await runAll([...holds.entries()], limits, async ([i, hold]) => {
-          // As in `client.setMany`, the time of each later write begins with its turn.
+          // As in `client.setMany`, each later write gets a full timeout when it starts.
           const time = i === 0 ? first : newDeadline()
           await this.inTime(hold.granted, time)
           unreleased.delete(hold)

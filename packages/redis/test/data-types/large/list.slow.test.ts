@@ -28,7 +28,7 @@ import { encodeReply, type Reply, ReplyError } from '../../../src/protocol/reply
 type Words = readonly (string | number | Buffer)[]
 
 const seed = chooseSeed()
-const CALLER = { gateway: { planContext: {} } } as Caller
+const CALLER = { gateway: { planContext: { clock: { wallMs: () => 0 } } } } as Caller
 const NO_LIMITS = { count: Infinity, bytes: Infinity }
 
 const bytesOf = (word: Words[number]) => (Buffer.isBuffer(word) ? word : Buffer.from(`${word}`))

@@ -359,8 +359,8 @@ export class Scanner {
 
   /**
    * Returns the pages of enough replicas for each partition of `span`. A damaged block fails its
-   * replica's whole request. So if damage leaves too few replicas, each half of the span is asked
-   * for by itself: the replicas may be damaged in different partitions.
+   * replica's whole request. So if damage leaves too few replicas, this requests the two halves of
+   * the span separately, because the replicas may be damaged in different partitions.
    */
   private async gather(
     view: ClusterView,
