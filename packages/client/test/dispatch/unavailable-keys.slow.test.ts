@@ -42,7 +42,10 @@ it('client: a write at ALL lacks a replica: later calls that need fewer are serv
   await cluster.advance(1_000)
   cluster.pause(2)
   const silent = [setAll('silent'), client.get('silent', { timeoutMs: 2_000 })]
-  expect(await cluster.run(Promise.all(silent))).toEqual(['unknown', 'all'])
+  const [applied, read] = await cluster.run(Promise.all(silent))
+  // A write whose outcome is unknown may be missing, as when it went to the paused node.
+  expect(applied).toBe('unknown')
+  expect(['all', undefined]).toContain(read)
 
   cluster.kill(2)
   await cluster.advance(3_000)
