@@ -1,6 +1,5 @@
-import { type Clock, nextTurn, type Timers } from '@cassiopeia/env'
+import type { Clock, Timers } from '@cassiopeia/env'
 import {
-  CassioError,
   cellKind,
   cellValue,
   decodeValue,
@@ -12,6 +11,7 @@ import {
 import { checkNames, expiresAtOf, OptionNames, ttlOf } from '../call-options'
 import { encodeKey, type Key } from '../keys/keys'
 import { valueCell } from '../keys/values'
+import { ChangePeriod } from './change-period'
 
 /** Options for a value that a transaction sets. */
 export interface TransactionWriteOptions {
@@ -74,49 +74,33 @@ export interface DraftedKey {
 /** The keys of a transaction, indexed by each key's bytes as latin1 text. */
 export type DraftedKeys = ReadonlyMap<string, DraftedKey>
 
-interface Entry extends DraftedKey {
-  readonly value: unknown
-}
-
 /** Records what one run of a transaction reads and changes. */
 class Draft implements Transaction {
   /** Reads in flight are promises, so that each key is read only once. */
-  private readonly entries = new KeyMap<Entry | Promise<Entry>>()
-
-  /** How many calls of `get` have not returned yet. */
-  private pendingGets = 0
+  private readonly entries = new KeyMap<DraftedKey | Promise<DraftedKey>>()
   /**
-   * - 'running' until the function returns;
-   * - 'finishing' while reads that the function has not awaited are pending;
-   * - 'sealed' once the changes may be committed;
-   * - 'failed' if the caller gets an error, so that further changes need not cause another.
+   * The results of pending calls of `get`. Concurrent calls for one key share a value, so that none
+   * undoes another's change of it. A later call decodes the key again, and so sees only `set`.
    */
-  private phase: 'running' | 'finishing' | 'sealed' | 'failed' = 'running'
+  private readonly values = new KeyMap<Promise<unknown>>()
+  readonly period = new ChangePeriod()
 
   constructor(private readonly find: FindKey) {}
 
   async get<T = unknown>(key: Key): Promise<T | undefined> {
     const bytes = encodeKey(key)
     const name = bytes.toString('latin1')
-    let entry = this.entries.get(name)
-    if (entry === undefined) {
-      entry = this.find(bytes, name).then((found) => {
-        const { stored } = found
-        const value = stored && decodeValue(stored.kind, stored.bytes)
-        return { key: bytes, found, value, next: undefined }
-      })
-      this.entries.set(name, entry)
-    }
-    let value: unknown
-    this.pendingGets += 1
+    const entry =
+      this.entries.get(name) ??
+      this.find(bytes, name).then((found) => ({ key: bytes, found, next: undefined }))
+    this.entries.set(name, entry)
+    const value = this.values.get(name) ?? Promise.resolve(entry).then(decodeDrafted)
+    this.values.set(name, value)
     try {
-      value = (await entry).value
+      return (await this.period.track(value)) as T | undefined
     } finally {
-      this.pendingGets -= 1
+      if (this.values.get(name) === value) this.values.delete(name)
     }
-    // The key may have been set while it was read.
-    const now = this.entries.get(name)
-    return (now instanceof Promise || now === undefined ? value : now.value) as T | undefined
   }
 
   set(key: Key, value: unknown, options: TransactionWriteOptions = {}): void {
@@ -126,34 +110,11 @@ class Draft implements Transaction {
     const cell = valueCell(bytes, value, { ttlMs, expiresAtMs, stamp: undefined })
     const stored = { bytes: Buffer.from(cellValue(cell, 0)), kind: cellKind(cell, 0) }
     const next = { ...stored, expiryMs: expiresAtMs ?? 0, ...(ttlMs !== undefined && { ttlMs }) }
-    this.change(bytes, next, decodeValue(next.kind, next.bytes))
+    this.change(bytes, next)
   }
 
   del(key: Key): void {
-    this.change(encodeKey(key), null, undefined)
-  }
-
-  /**
-   * Ends the changes when the function has returned. Code that awaits a pending read, as in
-   * `forEach(async …)`, runs first. If it changes a key, none of the changes may be committed.
-   * @returns a promise only if reads are pending. It rejects after such a change.
-   */
-  seal(timers: Timers): Promise<void> | undefined {
-    this.phase = this.pendingGets > 0 ? 'finishing' : 'sealed'
-    return this.phase === 'sealed' ? undefined : this.finishReads(timers)
-  }
-
-  discard(): void {
-    this.phase = 'failed'
-  }
-
-  private async finishReads(timers: Timers): Promise<void> {
-    while (this.pendingGets > 0) {
-      await Promise.all(this.entries.values())
-      await nextTurn(timers)
-    }
-    if (this.phase === 'failed') throw lateChangeError('nothing was changed')
-    this.phase = 'sealed'
+    this.change(encodeKey(key), null)
   }
 
   /**
@@ -166,30 +127,26 @@ class Draft implements Transaction {
     return new KeyMap(names.map((name, i) => [name, entries[i]!]))
   }
 
-  private change(key: Buffer, next: GivenValue | null, value: unknown): void {
-    if (this.phase === 'sealed') throw lateChangeError('this change is not part of it')
-    if (this.phase !== 'running') {
-      this.discard()
-      return
-    }
+  private change(key: Buffer, next: GivenValue | null): void {
+    if (!this.period.admitsChange()) return
     const name = key.toString('latin1')
+    this.values.delete(name)
     const entry = this.entries.get(name)
     if (entry instanceof Promise) {
       // The key was read, so the commit must still check what was found.
-      const changed = entry.then(({ found }) => ({ key, found, value, next }))
+      const changed = entry.then(({ found }) => ({ key, found, next }))
       // `get` and `keys` report a failed read.
       changed.catch(() => {})
       this.entries.set(name, changed)
       return
     }
-    this.entries.set(name, { key, found: entry?.found, value, next })
+    this.entries.set(name, { key, found: entry?.found, next })
   }
 }
 
-function lateChangeError(outcome: string): CassioError {
-  const message = `a key was changed after the transaction's function had returned; ${outcome}`
-  const advice = 'Await all work inside the function: use for…of or Promise.all, not forEach.'
-  return new CassioError('CASSIO_INVALID', message, { advice })
+function decodeDrafted({ found, next }: DraftedKey): unknown {
+  const stored = next === undefined ? found?.stored : next
+  return stored ? decodeValue(stored.kind, stored.bytes) : undefined
 }
 
 /** The result of running a transaction's function once. */
@@ -227,10 +184,10 @@ export async function runOnce<Result>(
   let ended: Run<Result>['ended']
   try {
     ended = { result: await body(draft) }
-    const sealing = draft.seal(timers)
+    const sealing = draft.period.seal(timers)
     if (sealing !== undefined) await sealing
   } catch (error) {
-    draft.discard()
+    draft.period.discard()
     ended = { error }
   }
   if (reads === 0) ownMs += nowMs() - sinceMs
