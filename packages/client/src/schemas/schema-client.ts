@@ -10,6 +10,7 @@ import type { CassioError } from '@cassiopeia/protocol'
 import {
   type CallOptions,
   checkNames,
+  copyOptions,
   OptionNames,
   type ScanOptions,
   type UpdateOptions,
@@ -26,6 +27,7 @@ import { encodeBound, encodeKey, type Key } from '../keys/keys'
 import { listOf, pairsOf } from '../keys/lists'
 import type { ScanEntry } from '../keys/scan'
 import { type KeyCalls, PrefixedClient } from '../prefixed-client'
+import { ChangePeriod } from '../transactions/change-period'
 import type { Watch, WatchOptions } from '../watch/watch'
 import { andThen, isPending, type Soon, ValueChecker } from './schema'
 import type { PrefixOptions, TypedClient, TypedTransaction } from './typed-client'
@@ -115,21 +117,33 @@ export class SchemaClient {
     return this.plain.transaction(async (plain) => {
       // Each step follows the last one, which is pending only while an async check runs.
       let last: Soon<unknown>
+      // An async check delays reads and changes, so `plain` cannot tell which changes are late.
+      const period = new ChangePeriod()
       const inTurn = (step: () => unknown): void => {
+        if (!period.admitsChange()) return
         last = andThen(last, step)
         if (isPending(last)) last.then(undefined, () => {})
       }
-      const result = await body({
-        get: async (key) => this.checker.read(key, await andThen(last, () => plain.get(key))),
-        set: (key, given, terms) =>
-          inTurn(() =>
-            andThen(this.checker.write(key, given), (value) => plain.set(key, value, terms)),
-          ),
-        del: (key) => inTurn(() => plain.del(key)),
-        keyspace: (name) => plain.keyspace(name),
-      })
-      await last
-      return result
+      const get = async (key: Key) =>
+        this.checker.read(key, await andThen(last, () => plain.get(key)))
+      try {
+        const result = await body({
+          get: (key) => period.track(get(key)),
+          set: (key, given, givenTerms) => {
+            const terms = copyOptions(givenTerms)
+            inTurn(() =>
+              andThen(this.checker.write(key, given), (value) => plain.set(key, value, terms)),
+            )
+          },
+          del: (key) => inTurn(() => plain.del(key)),
+          keyspace: (name) => plain.keyspace(name),
+        })
+        await Promise.all([last, period.seal(this.core.session.ports.timers)])
+        return result
+      } catch (error) {
+        period.discard()
+        throw error
+      }
     }, options)
   }
 
@@ -182,8 +196,9 @@ export class SchemaClient {
   private setInOrder(
     keys: readonly Key[],
     checked: PromiseLike<unknown[]>,
-    options: WriteOptions = {},
+    given: WriteOptions = {},
   ): Promise<WriteReceipt[]> {
+    const options = copyOptions(given)
     const { session, atomic, settings, windowSize } = this.core
     return session.calls.run('write', async () => {
       checkNames(options, OptionNames.write)

@@ -74,7 +74,8 @@ export class ValueChecker {
    * Returns what to store, so that `read` gives the schema's output for `given`. The first choice is
    * the output itself, which keeps generated defaults and lacks stripped fields. If a read would
    * refuse or change it, as after a transform, the choices are the output's fields with the given
-   * values, and then `given`.
+   * values, and then `given`. If a read of `given` would generate other defaults, the output's
+   * fields are stored beside the given ones, which a transform may have renamed.
    * @throws CassioError CASSIO_INVALID, also if no read could accept the value.
    */
   write(key: Key, given: unknown): Soon<unknown> {
@@ -85,7 +86,10 @@ export class ValueChecker {
         andThen(this.readsAs(choice, output), (fits) => (fits ? choice : otherwise()))
       const asGiven = () =>
         andThen(this.parse(key, asStored(given), 'once stored, the new value'), () => given)
-      return choose(output, () => choose(withGivenValues(output, given), asGiven))
+      const withAllFields = () => choose(withGivenValues(output, given, true), asGiven)
+      return choose(output, () =>
+        choose(withGivenValues(output, given), () => choose(given, withAllFields)),
+      )
     })
   }
 
@@ -139,17 +143,22 @@ function asStored(value: unknown): unknown {
   return decodeValue(kind, bytes)
 }
 
-/** Returns the fields of `output` at every depth, with the values of `given` where it has them. */
-function withGivenValues(output: unknown, given: unknown): unknown {
+/**
+ * Returns the fields of `output` at every depth, with the values of `given` where it has them.
+ * @param keepsAll Whether the fields that only `given` has are returned too.
+ */
+function withGivenValues(output: unknown, given: unknown, keepsAll = false): unknown {
   if (given === undefined) return output
   if (Array.isArray(output) && Array.isArray(given)) {
-    return given.map((item, i) => withGivenValues(output[i], item))
+    return given.map((item, i) => withGivenValues(output[i], item, keepsAll))
   }
   const isRecord = (value: unknown): value is Record<string, unknown> =>
     Object.prototype.toString.call(value) === '[object Object]'
   if (!isRecord(output) || !isRecord(given)) return given
-  const names = Object.keys(output)
-  return Object.fromEntries(names.map((name) => [name, withGivenValues(output[name], given[name])]))
+  const names = Object.keys(keepsAll ? { ...output, ...given } : output)
+  return Object.fromEntries(
+    names.map((name) => [name, withGivenValues(output[name], given[name], keepsAll)]),
+  )
 }
 
 function describeIssue({ message, path = [] }: SchemaIssue): string {

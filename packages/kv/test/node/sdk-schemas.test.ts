@@ -131,6 +131,35 @@ test('schemas: a slow check: the timeout and signal free the key, and disconnect
     expect(await client.get('d:k')).toEqual({ n: 3 })
   }))
 
+test.each([undefined, 2])('schemas: delay %s: a late change tears no transaction', (ms) =>
+  cluster.run(async () => {
+    const counts = client.withPrefix(`i${ms}:`, { schema: schemaOf(() => ms) })
+    await counts.set('k', { n: 1 })
+    const torn = counts.transaction((t) => {
+      t.set('done', { n: 1 })
+      void t.get('k').then(() => t.set('k', { n: 2 }))
+    })
+    await expect(torn).rejects.toThrow('nothing was changed')
+    expect(await counts.getMany(['done', 'k'])).toEqual([undefined, { n: 1 }])
+    const kept = await counts.transaction((t) => t)
+    expect(() => kept.set('k', { n: 3 })).toThrow('this change is not part of it')
+  }),
+)
+
+test('schemas: the options are changed during an async check: the write keeps the first ones', () =>
+  cluster.run(async () => {
+    const counts = client.withPrefix('j:', { schema: schemaOf(() => 2) })
+    const options: { ttlMs?: number } = {}
+    const writes = Promise.all([
+      counts.set('a', { n: 1 }, options),
+      counts.transaction((t) => t.set('b', { n: 1 }, options)),
+    ])
+    options.ttlMs = 1
+    await writes
+    await sleep(cluster.clientPorts().timers, 10)
+    expect(await counts.getMany(['a', 'b'])).toEqual([{ n: 1 }, { n: 1 }])
+  }))
+
 test('schemas: types: a type alone binds the calls, and untyped uses compile as before', () =>
   cluster.run(async () => {
     const counts = client.withPrefix<Count>('e:')
@@ -169,6 +198,16 @@ describe.each([false, true])('schemas: async %s', (isAsync) => {
       await posts.set('k', [{ tags: 'a,b', password: 'x' }])
       expect(await client.get('f:k')).toEqual([{ id: 1, tags: 'a,b' }])
       expect(await posts.get('k')).toEqual([{ id: 1, tags: ['a', 'b'] }])
+    }))
+
+  test('a generated default beside a renamed field: all reads return the same', () =>
+    cluster.run(async () => {
+      let ids = 0
+      const parse = ({ id = ++ids, name }: { id?: number; name?: string }) =>
+        name && { id, title: name }
+      const posts = client.withPrefix('k:', parsing(parse, isAsync))
+      await posts.set('k', { name: 'a' })
+      expect(await posts.get('k')).toEqual({ id: 1, title: 'a' })
     }))
 
   test('an instance of a class: what is written can be read', () =>
