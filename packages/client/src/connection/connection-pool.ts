@@ -138,12 +138,16 @@ export class ConnectionPool implements ConnectionOwner {
     )
   }
 
-  /** Dials the contact points. */
-  open(): void {
+  /**
+   * Dials the contact points.
+   * @param failedConnects Each counts as a failed dial of all contact points.
+   */
+  open(failedConnects: number): void {
     this.isOpen = true
     this.pingTimer = this.ports.timers.after(PING_EVERY_MS, this.onPingTimer)
     for (const address of this.settings.contactPoints) {
-      if (!this.nodes.has(address)) this.nodes.set(address, new PoolNode(address, true))
+      if (!this.nodes.has(address))
+        this.nodes.set(address, new PoolNode(address, true, failedConnects))
     }
     this.source?.ask()
     this.dialWanted()
@@ -462,6 +466,7 @@ export class ConnectionPool implements ConnectionOwner {
     }
     // Any other close counts as a failure, so that the backoff prevents dialling in a tight loop.
     node.failures += 1
+    if (connection.nodeId === '') node.failedDials += 1
     node.lastError = error === this.duplicate ? undefined : error
     // A node ends a login when its user is removed, or its token has expired or was revoked.
     const isLoggedOut = error.code === 'CASSIO_UNAUTHORIZED'

@@ -19,6 +19,8 @@ const REFRESH_TIMEOUT_MS = 5_000
 const POLL_EVERY_MS = 10_000
 /** The backoff begins at this round, so that the first pause before a retry is about 100 ms. */
 const FIRST_ROUND = 4
+/** If a call fails this long after its deadline, this process was paused or blocked. */
+const LATE_MS = 250
 
 /**
  * Fetches the cluster map: first for `connect`, then whenever a node knows a newer map or is lost,
@@ -46,10 +48,11 @@ export class MapRefresher {
   ) {}
 
   /**
-   * Fetches the first map. Asks again while the cluster has not formed, until the time is up.
+   * Fetches the first map. Asks again while the cluster has not formed, until the time is up. If
+   * this process was paused beyond that time, the nodes get the whole time once more.
    * @throws CassioError as `CassioClient.connect` does.
    */
-  async fetchFirst(timeoutMs: number, signal: AbortSignal): Promise<void> {
+  async fetchFirst(timeoutMs: number, signal: AbortSignal, isRepeat = false): Promise<void> {
     const deadlineMs = this.ports.clock.monotonicMs() + timeoutMs
     let transient: CassioError | undefined
     for (let round = FIRST_ROUND; ; round += 1) {
@@ -60,6 +63,10 @@ export class MapRefresher {
         return
       } catch (error) {
         if (!(error instanceof CassioError)) throw error
+        const wasPaused = this.ports.clock.monotonicMs() > deadlineMs + LATE_MS
+        if (wasPaused && !isRepeat && isOfKind(error.code, 'silent')) {
+          return this.fetchFirst(timeoutMs, signal, true)
+        }
         // If the last attempt timed out, report the error before it, which is more informative.
         if (error.code === 'CASSIO_TIMEOUT' && transient !== undefined) {
           throw notFormed(transient, timeoutMs)

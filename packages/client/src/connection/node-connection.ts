@@ -48,8 +48,19 @@ import { type HybridReading, NO_READING, nextReading } from './stamp-floor'
 
 /** The time allowed from dialling until the node's WELCOME message ends the handshake. */
 const HANDSHAKE_TIMEOUT_MS = 5_000
+/**
+ * After a failed dial, `connectTimeoutMs` extends that time up to this limit, because looking up a
+ * name may be slow. An attempt that lasted longer would notice a returning node too late.
+ */
+const HANDSHAKE_TIMEOUT_MS_MAX = 15_000
 /** A connection is closed when the node owes an answer and has been silent for this long. */
 const SILENCE_MAX_MS = 10_000
+/**
+ * Replaces that limit after this process slept. A firewall may have forgotten the connection, and
+ * the first calls must get a new one within their timeout. Ticks are counted instead of time,
+ * because the first tick may come before the answers that arrived during the sleep are read.
+ */
+const WAKE_TICKS_MAX = 3
 /** Within this time, an incomplete frame must advance: see `TransferProgress`. */
 const FRAME_ASSEMBLY_MAX_MS = 10_000
 /** A slower PONG's clock reading is doubted: it may have lain unread while we were busy. */
@@ -83,6 +94,7 @@ export interface ConnectionOwner {
 }
 
 export interface ConnectionSettings {
+  readonly connectTimeoutMs: number
   readonly hedgeAfterMs: number
   readonly sendBufferBytesMax: number
 }
@@ -163,6 +175,8 @@ export class NodeConnection implements NodeHealth, NodeClock {
   private pingToken = 0
   /** The `pingToken` of the last PING that was sent before this process slept. */
   private sleepToken = -1
+  /** The ticks without an answer while `awaitsReading` is set. */
+  private wakeTicks = 0
   private pingPending = false
   private pingSentMs = 0
   /** The send time of the last PING that was answered. */
@@ -179,7 +193,7 @@ export class NodeConnection implements NodeHealth, NodeClock {
   private failure: CassioError | undefined
 
   constructor(
-    private readonly node: Destination,
+    private readonly node: Destination & { readonly failedDials: number },
     private readonly ports: Pick<Ports, 'clock' | 'timers' | 'random' | 'network' | 'tuning'>,
     private readonly settings: ConnectionSettings,
     readonly security: Security,
@@ -199,8 +213,10 @@ export class NodeConnection implements NodeHealth, NodeClock {
     const hello = { protocol: PROTOCOL_VERSION, role: 'client', nonce, ...abilities } as const
     this.handshake = security.handshake(hello)
     this.reader = new FrameReader(HANDSHAKE_FRAME_BYTES, this.onMessage)
-    this.handshakeTimer = ports.timers.after(HANDSHAKE_TIMEOUT_MS, () => {
-      this.close(this.connectionError(`no answer within ${formatDuration(HANDSHAKE_TIMEOUT_MS)}`))
+    const extendedMs = Math.min(settings.connectTimeoutMs, HANDSHAKE_TIMEOUT_MS_MAX)
+    const limitMs = Math.max(HANDSHAKE_TIMEOUT_MS, node.failedDials > 0 ? extendedMs : 0)
+    this.handshakeTimer = ports.timers.after(limitMs, () => {
+      this.close(this.connectionError(`no answer within ${formatDuration(limitMs)}`))
     })
     this.connection = this.dial(security.dialTls(node))
   }
@@ -265,6 +281,8 @@ export class NodeConnection implements NodeHealth, NodeClock {
   onWake(): void {
     this.awaitsReading = true
     this.sleepToken = this.pingToken
+    this.wakeTicks = 0
+    this.advancedMs = this.ports.clock.monotonicMs()
     this.hybrid = { ...this.hybrid, isOutdated: true }
     // The node's monotonic clock may have stood still while ours has counted the sleep.
     this.remoteClock.reset()
@@ -308,6 +326,11 @@ export class NodeConnection implements NodeHealth, NodeClock {
       this.close(
         protocolError(`a frame was not complete after ${formatDuration(FRAME_ASSEMBLY_MAX_MS)}`),
       )
+    } else if (this.awaitsReading) {
+      this.wakeTicks += 1
+      if (this.wakeTicks >= WAKE_TICKS_MAX) {
+        this.close(this.connectionError('silent since this process was paused'))
+      }
     } else if (nowMs - this.owedSinceMs > SILENCE_MAX_MS) {
       this.close(this.connectionError(`silent for more than ${formatDuration(SILENCE_MAX_MS)}`))
     } else {
@@ -403,7 +426,8 @@ export class NodeConnection implements NodeHealth, NodeClock {
         else this.onClose(error)
       },
     }
-    return this.ports.network.dial(this.node.target, handlers, tls)
+    // If the host name has several addresses, each failed dial moves on to the next.
+    return this.ports.network.dial(this.node.target, handlers, tls, this.node.failedDials)
   }
 
   private onOpen(): void {
@@ -426,6 +450,7 @@ export class NodeConnection implements NodeHealth, NodeClock {
     // Record the end of the silence first, as answers in this chunk may cause retries that check
     // it.
     this.owedSinceMs = this.receivedMs
+    this.wakeTicks = 0
     try {
       this.reader.push(chunk)
     } catch (error) {

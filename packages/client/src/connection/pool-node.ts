@@ -36,6 +36,8 @@ export class PoolNode implements Routable {
     /** HOST:PORT. */
     readonly address: string,
     readonly isContactPoint: boolean,
+    /** How many dials have ended before their handshake was done. */
+    public failedDials = 0,
   ) {
     this.target = parseAddress(address)
   }

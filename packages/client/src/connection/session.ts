@@ -49,10 +49,12 @@ export class Session {
   private closing: Promise<void> | undefined
   /** One promise for each link that is still closing after its `connect` failed. */
   private readonly abandoned = new Set<Promise<void>>()
-  private hasFailed = false
+  private failedConnects = 0
   /** Whether the last `connect` failed only because a credential function gave no result. */
   private lackedCredentials = false
   private readonly aborter = new AbortController()
+  /** Ends `connect`, once the writes that wait for it have ended. */
+  private readonly connectAborter = new AbortController()
   /** Watches the abort signals of waits that last longer than a single call. */
   readonly aborts = new AbortListeners<() => void>((end) => end())
   /** The open mirrors (see `client.mirror`). They are closed with the session. */
@@ -170,11 +172,11 @@ export class Session {
   dispatcher(): Dispatcher {
     if (this.isClosed) {
       this.calls.check()
-      // `disconnect` has ended the attempt to connect, so no map will come.
-      if (this.link?.dispatcher.view === undefined) throw closedError()
+      const mayGetMap = this.link !== undefined && !this.connectAborter.signal.aborted
+      if (this.link?.dispatcher.view === undefined && !mayGetMap) throw closedError()
     }
     if (this.link !== undefined) return this.link.dispatcher
-    if (this.hasFailed) {
+    if (this.failedConnects > 0) {
       // If this `connect` fails too, the calls that wait for it are rejected with its error.
       this.connect().catch(() => {})
       return this.link!.dispatcher
@@ -207,7 +209,7 @@ export class Session {
   private async open(): Promise<void> {
     const link = this.build()
     this.link = link
-    link.dispatcher.pool.open()
+    link.dispatcher.pool.open(this.failedConnects)
     await this.fetchMap(link)
   }
 
@@ -215,9 +217,9 @@ export class Session {
     const { dispatcher, maps } = link
     // If the first `connect` fails, the calls that wait for it fail too. Any later `connect` still
     // rejects when its time is up, but keeps trying in the background while calls are waiting.
-    const hasFailedBefore = this.hasFailed
+    const hasFailedBefore = this.failedConnects > 0
     try {
-      await maps.fetchFirst(this.settings.connectTimeoutMs, this.aborter.signal)
+      await maps.fetchFirst(this.settings.connectTimeoutMs, this.connectAborter.signal)
     } catch (error) {
       const reason = this.isClosed ? closedError() : error
       if (!this.isClosed && hasFailedBefore && dispatcher.inFlight > 0 && isStillForming(reason)) {
@@ -226,7 +228,8 @@ export class Session {
         throw reason
       }
       if (reason instanceof CassioError) dispatcher.failWaiting(reason)
-      if (!this.isClosed) this.abandon(link)
+      if (this.isClosed) this.connectAborter.abort()
+      else this.abandon(link)
       throw reason
     }
   }
@@ -235,7 +238,7 @@ export class Session {
   private abandon(link: Link): void {
     this.link = undefined
     this.connecting = undefined
-    this.hasFailed = true
+    this.failedConnects += 1
     this.lackedCredentials = link.dispatcher.pool.login.isExpected
     const closing = closeLink(link).finally(() => this.abandoned.delete(closing))
     this.abandoned.add(closing)
@@ -263,7 +266,11 @@ export class Session {
   private async finish(): Promise<void> {
     const { calls } = this
     await calls.settled()
-    if (this.holdings.size > 0) await this.link?.dispatcher.order.writesEnded(true)
+    const dispatcher = this.link?.dispatcher
+    if (this.holdings.size > 0 || dispatcher?.view === undefined) {
+      await dispatcher?.order.writesEnded(true)
+    }
+    this.connectAborter.abort()
     await Promise.allSettled([...this.holdings].map((holding) => holding.release()))
     await calls.settled()
     calls.state = 'closed'

@@ -636,8 +636,10 @@ export class Dispatcher implements PoolOwner, OrderOwner {
    * with a `limit` waits until the limit is known on the node's clock, or the node would drop it.
    */
   private sendWhenAwake(operation: Operation, node: PoolNode, nowMs: number): void {
-    const needsReadings = operation.isWrite || operation.isSerial
-    if ((needsReadings && this.pool.awaitsReadings(node, nowMs)) || !operation.isValidAt(node)) {
+    if (
+      (operation.mayChange && this.pool.awaitsReadings(node, nowMs)) ||
+      !operation.isValidAt(node)
+    ) {
       this.wait(operation, 'connection', nowMs + READING_POLL_MS, nowMs)
     } else this.send(operation, node)
   }

@@ -1,5 +1,14 @@
+import type { Network } from '@cassiopeia/env'
 import { CassioError, ERROR_CODES, MessageType } from '@cassiopeia/protocol'
 import { clusterMap, World } from '../world'
+
+/** A client of n1 whose connections are made by `dial`. */
+function dialling(world: World, connectTimeoutMs: number, dial: Network['dial']) {
+  const { ports } = world.clientProcess
+  const network: Network = { listen: (at, accept) => ports.network.listen(at, accept), dial }
+  const contactPoints = ['n1:9000']
+  return world.client({ contactPoints, connectTimeoutMs, ports: { ...ports, network } })
+}
 
 describe('client: lifecycle', () => {
   it('client: no node listens: CASSIO_CONNECTION with a cause for each contact point', async () => {
@@ -35,6 +44,36 @@ describe('client: lifecycle', () => {
     await world.start('n1')
     await world.run(connecting)
     expect(world.nowMs - startMs).toBeLessThan(4_000)
+  })
+
+  it("client: a name's first address hangs: the next dial or connect tries another", async () => {
+    const world = await World.make()
+    world.process('n1').pause()
+    const dial: Network['dial'] = ({ port }, handlers, tls, turn = 0) =>
+      world.clientProcess.ports.network.dial({ host: `n${(turn % 3) + 1}`, port }, handlers, tls)
+    await world.run(dialling(world, 6_000, dial).connect())
+    const hasty = dialling(world, 1_000, dial)
+    await world.failure(hasty.connect())
+    await world.run(hasty.connect())
+  })
+
+  it('client: each dial takes six seconds: connects if connectTimeoutMs allows', async () => {
+    const world = await World.make({ nodes: ['n1'] })
+    const { network, timers } = world.clientProcess.ports
+    const client = dialling(world, 12_000, (at, handlers) =>
+      network.dial(at, { ...handlers, onOpen: () => timers.after(6_000, handlers.onOpen!) }),
+    )
+    await world.run(client.connect())
+  })
+
+  it('client: the process is blocked beyond connectTimeoutMs: connect still succeeds', async () => {
+    const world = await World.make()
+    const client = world.client()
+    const connecting = client.connect()
+    world.clientProcess.pause()
+    await world.simulation.advance(6_000)
+    world.clientProcess.resume()
+    await world.run(Promise.all([connecting, client.set('k', 1)]))
   })
 
   it('client: a cluster that has not formed: asked until it has', async () => {
@@ -246,6 +285,19 @@ describe('client: lifecycle', () => {
     await world.run(client.disconnect())
     expect(await failure).toMatchObject({ code: 'CASSIO_CLOSED' })
   })
+
+  it.each([true, false])(
+    'client: writes wait for connect (forms: %s): disconnect waits',
+    async (forms) => {
+      const world = await World.make({ hasMap: forms })
+      const client = world.client({ connectTimeoutMs: 60_000 })
+      client.connect().catch(() => {})
+      const writes = Promise.allSettled([client.set('a', 1), client.setMany([['b', 1]])])
+      const { ms } = await world.timed(() => client.disconnect())
+      expect(ms).toBeLessThan(6_000)
+      expect((await writes).map(({ status }) => status === 'fulfilled')).toEqual([forms, forms])
+    },
+  )
 
   it('client: disconnect without connect, and twice: fine', async () => {
     const world = await World.make({ nodes: [] })
