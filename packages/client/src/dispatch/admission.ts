@@ -2,6 +2,7 @@ import { type Ports, tuningOf } from '@cassiopeia/env'
 import { type CassioError, invariant, MessageType } from '@cassiopeia/protocol'
 import { overloadedError } from '../failures'
 import { ByteWindow } from './byte-window'
+import { isUpkeep } from './call-terms'
 import { isExempt, type Operation } from './operation'
 
 /** The most atomic operations in flight per replica. A node refuses over 256 on one connection. */
@@ -59,7 +60,7 @@ export class Admission {
   /**
    * The calls in flight that count towards `inFlightMax`. Calls that fetch the cluster map are
    * exempt, because the others may be waiting for the map. So are the calls of watches, which nodes
-   * bound.
+   * bound, and those that keep or free locks and leases.
    */
   get load(): number {
     return this.inFlight - this.exemptCalls
@@ -95,7 +96,10 @@ export class Admission {
    * @returns false when the operation has to wait for `onAdmitted`.
    */
   enter(operation: Operation, sharers: number): boolean {
-    return this.windowOf(operation).enter(operation, this.weightOf(operation, sharers))
+    const window = this.windowOf(operation)
+    if (window.enter(operation, this.weightOf(operation, sharers))) return true
+    if (isUpkeep(operation.body)) window.prefer(operation)
+    return false
   }
 
   /** Takes an operation out of its window, which it will enter again. */

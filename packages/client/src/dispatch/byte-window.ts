@@ -17,6 +17,8 @@ export class ByteWindow<Call extends SizedCall> {
   private answerBytes = FIRST_ANSWER_BYTES
   private hasAnswer = false
   private readonly waiting = new Set<Call>()
+  /** The waiting calls that enter before the others. */
+  private readonly preferred = new Set<Call>()
   private isAdmitting = false
 
   /** @param onAdmitted Called with a call that had to wait and has now entered. */
@@ -65,6 +67,11 @@ export class ByteWindow<Call extends SizedCall> {
     return true
   }
 
+  /** Lets a waiting call overtake those that are not preferred. */
+  prefer(call: Call): void {
+    this.preferred.add(call)
+  }
+
   /** Ends a call, whether it had entered or was still waiting. */
   leave(call: Call): void {
     if (this.waiting.size === 0) {
@@ -72,7 +79,7 @@ export class ByteWindow<Call extends SizedCall> {
       call.weight = 0
       return
     }
-    if (!this.waiting.delete(call)) this.bytes -= call.weight
+    if (!this.dequeue(call)) this.bytes -= call.weight
     call.weight = 0
     if (!this.isAdmitting) this.admit()
   }
@@ -81,15 +88,26 @@ export class ByteWindow<Call extends SizedCall> {
     // An admitted call may end immediately and call `leave`, which must not re-enter this loop.
     this.isAdmitting = true
     try {
-      for (const next of this.waiting) {
-        if (!this.fits(next.weight)) break
-        this.waiting.delete(next)
-        this.bytes += next.weight
-        this.onAdmitted(next)
-      }
+      if (this.preferred.size > 0) this.admitFrom(this.preferred)
+      this.admitFrom(this.waiting)
     } finally {
       this.isAdmitting = false
     }
+  }
+
+  private admitFrom(queue: ReadonlySet<Call>): void {
+    for (const next of queue) {
+      if (!this.fits(next.weight)) break
+      this.dequeue(next)
+      this.bytes += next.weight
+      this.onAdmitted(next)
+    }
+  }
+
+  /** @returns whether the call was waiting. */
+  private dequeue(call: Call): boolean {
+    if (this.preferred.size > 0) this.preferred.delete(call)
+    return this.waiting.delete(call)
   }
 
   private fits(bytes: number): boolean {

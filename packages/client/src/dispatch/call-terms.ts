@@ -2,10 +2,12 @@ import {
   type ConsistencyCode,
   ConsistencyLevel,
   type ControlMethod,
+  isBeatOrLeave,
   type Keyspace,
   type LeaseWriteParams,
   MessageType,
   requiredReplicas,
+  type SerialParams,
 } from '@cassiopeia/protocol'
 import type { ClusterView } from '../connection/cluster-view'
 import { type Body, statementBytesOf } from '../connection/request'
@@ -49,6 +51,15 @@ export function bytesOf(body: Body): number {
   if (body.method !== 'lease-write') return CALL_BYTES + valueBytesOf(body)
   const { writes } = body.params as LeaseWriteParams
   return writes.reduce((sum, { value }) => sum + (value?.bytes.length ?? 0), CALL_BYTES)
+}
+
+/** Whether a call keeps or frees a lock or lease. Other calls must not crowd it out. */
+export function isUpkeep(body: Body): boolean {
+  if (body.type !== CALL) return false
+  if (body.method !== 'serial')
+    return body.method === 'lease-beat' || body.method === 'lease-release'
+  const { command } = body.params as SerialParams
+  return command.do === 'line' && isBeatOrLeave(command.edit)
 }
 
 /** Undefined for a call that never waits for admission. */

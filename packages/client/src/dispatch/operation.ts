@@ -20,7 +20,7 @@ import type { Body, OutgoingRequest } from '../connection/request'
 import type { CallTrace } from '../tracing/call-trace'
 import type { AnswerShape } from './answers'
 import type { SizedCall } from './byte-window'
-import { ATOMIC_METHODS, bytesOf, type WindowName, windowOf } from './call-terms'
+import { ATOMIC_METHODS, bytesOf, isUpkeep, type WindowName, windowOf } from './call-terms'
 import { type Scheduled, UNSCHEDULED } from './deadline-queue'
 import type { Hold, KeyLane } from './order/lane'
 import { lacksReplicas } from './retry-policy'
@@ -96,7 +96,8 @@ const WRITING_METHODS: ReadonlySet<ControlMethod> = new Set([
 
 /** Whether a request is exempt from `inFlightMax`: see `Admission.load`. */
 export function isExempt(body: Body): boolean {
-  return body.type === CALL && (body.method === 'map' || WATCH_METHODS.has(body.method))
+  if (body.type !== CALL) return false
+  return body.method === 'map' || WATCH_METHODS.has(body.method) || isUpkeep(body)
 }
 
 export function asksForMap(body: Body): boolean {

@@ -73,3 +73,14 @@ test('lock: nodes of an earlier version cannot edit the queue: the SDK writes it
     expect((await cluster.run(waiting, 1_000)).fence).toBeGreaterThan(first.fence)
   })
 })
+
+test('lock: a backlog of atomic calls outlasts its ttlMs: the heartbeats overtake them', () =>
+  withCluster({ nodes: 1, seed: 1, node: { partitionBits: 10 } }, async (cluster) => {
+    const client = await connectClient(cluster)
+    const held = await cluster.run(client.coordination.lock('lock', { ttlMs: 1_500 }))
+    cluster.simulation.setDistance('client', 'node-0', 150)
+    await cluster.run(
+      Promise.all(Array.from({ length: 1_200 }, (_, i) => client.increment(`${i}`))),
+    )
+    expect(held.signal.aborted).toBe(false)
+  }))

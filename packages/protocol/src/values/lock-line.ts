@@ -1,3 +1,6 @@
+import { ValueKind } from '../cells/cell'
+import { decodeValue } from './value'
+
 /**
  * The value that a lock, semaphore or barrier stores under its key: a line (queue) of its members,
  * which are its holders and waiters. Each member has one entry, in order of arrival. The members at
@@ -16,8 +19,8 @@ export interface LockLineEntry {
   /** 'shared' entries do not exclude each other. */
   readonly kind: 'alone' | 'shared'
   /**
-   * How many members may be admitted at a time: a semaphore's capacity, or 0 at a barrier. Used
-   * only for display. Releases up to 0.4.0 do not store it.
+   * How many members may be admitted at a time: a semaphore's capacity, or 0 at a barrier.
+   * Releases up to 0.4.0 do not store it.
    */
   readonly seats?: number
   /** An entry whose `beat` stays the same for this long is removed. */
@@ -130,4 +133,18 @@ export function editLine(line: LockLine | undefined, edit: LineEdit): LockLine |
   if ('leave' in edit) return line && filterLine(line, ({ id }) => id !== edit.leave)
   const own = line?.entries.find(({ id }) => id === edit.beat)
   return own === undefined ? line : updateLineEntry(line!, own.id, { beat: own.beat + 1 })
+}
+
+/** The edits `beat` (a heartbeat) and `leave` have only an id, so they never exceed this size. */
+const UPKEEP_BYTES_MAX = 128
+
+/** Whether an encoded edit can only keep or remove an entry that the line has already. */
+export function isBeatOrLeave(encoded: Buffer): boolean {
+  if (encoded.length > UPKEEP_BYTES_MAX) return false
+  try {
+    const { join, beat, leave } = Object(decodeValue(ValueKind.messagePack, encoded))
+    return join === undefined && typeof (beat ?? leave) === 'string'
+  } catch {
+    return false
+  }
 }

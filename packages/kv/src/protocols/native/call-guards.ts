@@ -1,9 +1,8 @@
-import { isKeyspaceId, keyspaceIdOfKey } from '@cassiopeia/protocol'
+import { isBeatOrLeave, isKeyspaceId, keyspaceIdOfKey } from '@cassiopeia/protocol'
 import { checkCall, keysOfCall } from '../../cluster/access/check-call'
 import type { Login } from '../../cluster/access/login'
 import type { KeyspaceRules } from '../../replication/coordinator/keyspace-rules'
 import type { CallRow } from '../../services/keys/call-table'
-import { isBeatOrLeave } from '../../services/keys/line-codec'
 import type { NodeContext } from '../../services/keys/node-context'
 import { checkRequest, type KeyUse } from '../../services/keys/request-guards'
 

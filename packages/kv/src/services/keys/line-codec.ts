@@ -48,16 +48,6 @@ export class LineCodec {
   }
 }
 
-/** The edits `beat` (a heartbeat) and `leave` have only an id, so they never exceed this size. */
-const UPKEEP_BYTES_MAX = 128
-
-/** Whether an edit can only keep or remove an entry that the line has already. */
-export function isBeatOrLeave(encoded: Buffer): boolean {
-  if (encoded.length > UPKEEP_BYTES_MAX) return false
-  const { join, beat, leave } = decoded(ValueKind.messagePack, encoded)
-  return join === undefined && typeof (beat ?? leave) === 'string'
-}
-
 /** @throws CassioError CASSIO_INVALID. */
 export function parseEdit(encoded: Buffer): LineEdit {
   const { join, beat, leave } = decoded(ValueKind.messagePack, encoded)
