@@ -147,7 +147,8 @@ export class OpenCalls {
   /**
    * Waits for the writes that are open now, before `lock` is released. A function that was running
    * when this client asked for that lock may hold it or wait for it, so its call is skipped. Other
-   * writes may be queued behind such a function, so the wait ends if it keeps running.
+   * writes may be queued behind such a function, so the wait ends if it keeps running. It also
+   * ends if a function may be waiting for another lock, whose release may come after this one.
    * @param sent Waits for single requests, with or without the keys that transactions have read.
    */
   async writesEnded(
@@ -155,22 +156,26 @@ export class OpenCalls {
     sent: (skipsClaimed: boolean) => Promise<unknown> | undefined,
   ): Promise<void> {
     const writes = (): OpenCall[] => [...this.calls].filter(({ kind }) => kind === 'write')
-    const lockers = (): OpenCall[] => {
+    const begun = writes()
+    const lockers = (isAnyLock = false): OpenCall[] => {
       let { askedMs } = lock
       for (const { awaitedLock } of this.calls)
-        if (awaitedLock?.name === lock.name) askedMs = Math.max(askedMs, awaitedLock.askedMs)
+        if (awaitedLock && (isAnyLock || awaitedLock.name === lock.name))
+          askedMs = Math.max(askedMs, awaitedLock.askedMs)
       return writes().filter((call) => call.outsideSinceMs <= askedMs)
     }
+    const mayBeStuck = (): boolean =>
+      lockers().length > 0 || lockers(true).some((call) => begun.includes(call))
     let timer: Timer | undefined
     const heldUp = new Promise<true>((resolve) => {
       const watch = (): void => {
-        const check = (): void => (lockers().length > 0 ? resolve(true) : watch())
+        const check = (): void => (mayBeStuck() ? resolve(true) : watch())
         timer = this.ports().timers.after(RELEASE_PATIENCE_MS, check)
       }
       watch()
     })
     const skipped = new Set(lockers())
-    const ended = Promise.all(writes().map((call) => skipped.has(call) || call.settled()))
+    const ended = Promise.all(begun.map((call) => skipped.has(call) || call.settled()))
     const isHeldUp =
       (await Promise.race([heldUp, ended])) === true ||
       (await Promise.race([heldUp, sent(lockers().length > 0)])) === true

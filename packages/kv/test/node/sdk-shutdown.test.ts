@@ -94,6 +94,17 @@ test('lock: a write is queued behind a transaction that holds it: the release is
     await calls
   }))
 
+test("lock: an update's function waits for an outer lock: the inner release is not stuck", () =>
+  withPrograms(async ({ one, sleep, timeOf }) => {
+    const outer = await one.coordination.lock('outer')
+    const inner = await one.coordination.lock('inner')
+    await sleep(10)
+    const updating = one.update('a', async () => (await one.coordination.lock('outer')).release())
+    await sleep(50)
+    expect(await timeOf(inner.release().then(() => outer.release()))).toBeLessThan(500)
+    await updating
+  }))
+
 test("disconnect: an update's function never returns: ends after timeoutMs", () =>
   withPrograms(async ({ one, two, sleep, timeOf }) => {
     await one.coordination.lock('lock')
