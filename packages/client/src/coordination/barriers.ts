@@ -62,9 +62,11 @@ function unsureError(): CassioError {
 }
 
 async function endRound(line: SharedLine, parties: number): Promise<void> {
-  if ((line.latest ?? EMPTY).entries.length < parties) return
   await line.change((now): LockLine | undefined => {
-    if (now === undefined || now.entries.length < parties) return now
-    return { round: (now.round ?? 0) + 1, entries: now.entries.slice(parties) }
+    // The entries of a lock on the same key do not count, and must stay.
+    const { round = 0, entries } = now ?? EMPTY
+    const passing = new Set(entries.filter(({ seats }) => seats === 0).slice(0, parties))
+    if (passing.size < parties) return now
+    return { round: round + 1, entries: entries.filter((each) => !passing.has(each)) }
   })
 }

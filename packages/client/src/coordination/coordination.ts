@@ -91,9 +91,9 @@ export class Coordination {
   semaphore(key: Key, seats: number, options: HoldOptions = {}): Promise<Held> {
     if (!Number.isSafeInteger(seats) || seats < 1)
       throw new RangeError('seats must be a whole number of at least 1')
-    return this.hold(key, options, { kind: 'shared', seats }, (line, id) =>
-      isWithin(line, id, seats),
-    )
+    const hasSeat = (line: LockLine, id: string) =>
+      isWithin(line, id, seats) && isAdmitted(line, id)
+    return this.hold(key, options, { kind: 'shared', seats }, hasSeat)
   }
 
   /**
@@ -137,9 +137,7 @@ export class Coordination {
       const found = await client.get(key, { consistency: 'SERIAL' })
       return checkOwnValue<Done<Result>>(found, (value) => 'result' in value)
     }
-    const awaitFind = () =>
-      new Wait(ports, options, 'no answer', askedMs).for(async () => ({ done: await find() }))
-    const workAndStore = async (held: Held, call: OpenCall): Promise<Result> => {
+    const workAndStore = async (held: Held, call: OpenCall): Promise<Done<Result>> => {
       const done = { result: await call.outside(work)(held) }
       // A caller that has lost the lock may find another caller's result, or be fenced by it.
       const store = async (): Promise<Done<Result> | undefined> => {
@@ -159,35 +157,31 @@ export class Coordination {
       const stored = await store().catch((error) =>
         isOutage(error) ? undefined : Promise.reject(error),
       )
-      if (stored !== undefined) return stored.result
+      if (stored !== undefined) return stored
       const again = new Wait(ports, options, 'the result was not stored').for(store)
-      return (await again.catch((error) => Promise.reject(asUnknown(error)))).result
+      return again.catch((error) => Promise.reject(asUnknown(error)))
     }
+    let done: Done<Result> | undefined
+    const look = async (): Promise<true> => {
+      done ??= await find()
+      return true
+    }
+    await new Wait(ports, options, 'no answer', askedMs).for(look)
+    if (done !== undefined) return done.result
     const terms = { ...others, ttlMs: holdMs }
-    for (;;) {
-      const { done } = await awaitFind()
-      if (done !== undefined) return done.result
-      const held = await this.hold(
-        siblingKey(key, ':once'),
-        terms,
-        { kind: 'alone' },
-        isAdmitted,
-        askedMs,
-      )
+    const member = new LineMembership(this.client, siblingKey(key, ':once'), ports, terms, askedMs)
+    // A waiter looks for the result after each poll. So it needs no turn once the work is done, and
+    // the caller that gets the lock has seen the result of any earlier holder.
+    await member.enter({
+      own: { kind: 'alone' },
+      step: look,
+      isAdmitted: (line, id) => done !== undefined || isAdmitted(line, id),
+    })
+    try {
+      return (done ?? (await calls.run('other', (call) => workAndStore(member, call)))).result
+    } finally {
       // A failed release only delays the next holder, so it does not fail the call.
-      const release = () => held.release().catch(() => {})
-      const since = await awaitFind().catch((error) => {
-        void release()
-        throw error
-      })
-      try {
-        if (since.done !== undefined) return since.done.result
-        // The read may have outlasted an outage, and the lock too.
-        if (!held.signal.aborted)
-          return await calls.run('other', (call) => workAndStore(held, call))
-      } finally {
-        await release()
-      }
+      await member.release().catch(() => {})
     }
   }
 
@@ -256,9 +250,8 @@ export class Coordination {
     options: HoldOptions,
     own: OwnFields,
     isEntered: (line: LockLine, id: string) => boolean,
-    askedMs?: number,
   ): Promise<Held> {
-    const member = new LineMembership(this.client, key, this.ports(), options, askedMs)
+    const member = new LineMembership(this.client, key, this.ports(), options)
     await member.enter({ own, isAdmitted: isEntered })
     return member
   }

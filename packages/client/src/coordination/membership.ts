@@ -463,6 +463,6 @@ export class LineMembership implements Held, Holding {
 }
 
 function ttlOf({ ttlMs = TTL_MS.standard }: HoldOptions): number {
-  if (ttlMs >= TTL_MS.min && ttlMs <= TTL_MS.max) return ttlMs
+  if (ttlMs >= TTL_MS.min && ttlMs <= TTL_MS.max) return Math.ceil(ttlMs)
   throw new RangeError(`ttlMs must be from ${TTL_MS.min} to ${TTL_MS.max}`)
 }

@@ -62,9 +62,13 @@ export class Signals {
   async next<Details = unknown>(options: NextOptions = {}): Promise<SignalledEvent<Details>> {
     checkNames(options, NEXT_NAMES)
     let { after } = options
+    let seen = 0
     return new Wait(this.ports, options).for(async () => {
       const latest = await this.latest<Details>()
       after ??= latest.count
+      // The count begins again if the key is deleted.
+      if (latest.count < seen) after -= seen
+      seen = latest.count
       return latest.count > after ? latest : undefined
     })
   }

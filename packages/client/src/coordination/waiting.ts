@@ -56,7 +56,8 @@ export class Wait {
     private readonly missed = 'it has not happened',
     private readonly beganMs = ports.clock.monotonicMs(),
   ) {
-    this.waitMs = waitMs
+    // A limit from an environment variable may be text, or NaN if the variable is not set.
+    this.waitMs = Number.isNaN(Number(waitMs)) ? Number.POSITIVE_INFINITY : Number(waitMs)
     this.signal = signal
   }
 

@@ -172,3 +172,63 @@ test('waits: the disk is full for a time: those without a limit outlast that', (
     await standby
     expect(await two.coordination.leader('leader')).toBe('one')
   }))
+
+test('once: a waiter dies: those behind it get the result without waiting for its turn', () =>
+  withPrograms(async ({ cluster, one, two, sleep }) => {
+    const work = jest.fn(() => sleep(300).then(() => 'done'))
+    const first = two.coordination.once('once', work)
+    await sleep(50)
+    one.coordination.once('once', work).catch(() => {})
+    await sleep(50)
+    const last = two.coordination.once('once', work, { waitMs: 1_000 })
+    const machine = cluster.simulation.processes.find(({ name }) => name === 'one')!
+    machine.pause()
+    expect(await Promise.all([first, last])).toEqual(['done', 'done'])
+    expect(work).toHaveBeenCalledTimes(1)
+    machine.resume()
+  }))
+
+test('lock: a semaphore and a barrier use its key: both wait, and the holder keeps it', () =>
+  withPrograms(async ({ one, two: { coordination } }) => {
+    await one.coordination.lock('lock')
+    const limit = { waitMs: 50 }
+    expect((await failure(coordination.semaphore('lock', 3, limit))).code).toBe('CASSIO_TIMEOUT')
+    expect((await failure(coordination.barrier('lock', 2, limit))).code).toBe('CASSIO_TIMEOUT')
+    expect((await failure(coordination.lock('lock', limit))).code).toBe('CASSIO_TIMEOUT')
+  }))
+
+test('event: its key is deleted during a wait: the next signal ends the wait', () =>
+  withPrograms(async ({ one, two, sleep }) => {
+    const event = two.coordination.event('bell')
+    await event.signal('old')
+    const next = one.coordination.event('bell').next({ waitMs: 2_000 })
+    await sleep(50)
+    await two.del('bell')
+    await sleep(400)
+    await event.signal('new')
+    expect(await next).toEqual({ count: 1, details: 'new' })
+  }))
+
+test('waits: a time is a fraction, text or NaN: it counts as the caller means it', () =>
+  withPrograms(async ({ one: { coordination }, timeOf }) => {
+    await coordination.barrier('barrier', 1, { ttlMs: 1_500.5 })
+    const held = await coordination.lock('lock', { ttlMs: '5000' as never })
+    const next = coordination.lock('lock', { waitMs: Number.NaN })
+    const limited = coordination.lock('lock', { waitMs: '200' as never })
+    expect(await timeOf(limited)).toBeGreaterThanOrEqual(200)
+    await Promise.all([held.release(), next])
+  }))
+
+test('lock and lease: other calls use up inFlightMax: the heartbeats are still sent', () =>
+  withPrograms(async ({ cluster }) => {
+    const busy = await connectClient(cluster, { name: 'busy', inFlightMax: 2 })
+    const options = { ttlMs: 1_000 }
+    const held = [await busy.coordination.lock('lock', options), await busy.lease('lease', options)]
+    cluster.simulation.setDistance('busy', 'node-0', 30)
+    const read = async (key: string): Promise<void> => {
+      for (let i = 0; i < 20; i++) await busy.get(key)
+    }
+    await Promise.all(['a', 'b'].map(read))
+    expect(held.map(({ signal }) => signal.aborted)).toEqual([false, false])
+    await busy.disconnect()
+  }))
