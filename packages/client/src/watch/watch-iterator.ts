@@ -40,6 +40,7 @@ export abstract class WatchIterator<Event> implements AsyncIterableIterator<Even
   private isOver = false
   /** Whether the watch was made before `disconnect`, which then ends it without an error. */
   private readonly wasOpen: boolean
+  private readonly signal: AbortSignal | undefined
 
   /** @internal */
   constructor(
@@ -58,7 +59,8 @@ export abstract class WatchIterator<Event> implements AsyncIterableIterator<Even
     const timeoutMs = timeoutOf(options, TIMEOUT_MS_DEFAULT)
     const { aborts, ending } = caller.session
     this.wasOpen = !ending.aborted
-    for (const signal of [signalOf(options), ending]) {
+    this.signal = signalOf(options)
+    for (const signal of [this.signal, ending]) {
       if (signal === undefined || this.aborter.signal.aborted) continue
       const end = () => this.aborter.abort(signal.reason)
       if (signal.aborted) end()
@@ -105,6 +107,7 @@ export abstract class WatchIterator<Event> implements AsyncIterableIterator<Even
    */
   async next(): Promise<IteratorResult<Event, undefined>> {
     for (;;) {
+      if (this.signal?.aborted) this.dropEvents()
       const event = this.events.shift()
       if (event !== undefined) return { done: false, value: event }
       if (this.isOver) return { done: true, value: undefined }
@@ -133,10 +136,14 @@ export abstract class WatchIterator<Event> implements AsyncIterableIterator<Even
   /** Ends the watch. `break` in a `for await` loop calls it. */
   async return(): Promise<IteratorResult<Event, undefined>> {
     this.isOver = true
-    if (this.events.length > 0) this.currentMs = this.takenMs
-    this.events = []
+    this.dropEvents()
     this.aborter.abort()
     return { done: true, value: undefined }
+  }
+
+  private dropEvents(): void {
+    if (this.events.length > 0) this.currentMs = this.takenMs
+    this.events = []
   }
 
   private async poll(): Promise<void> {

@@ -55,6 +55,8 @@ export interface TimedAnswer<Answer = WatchAnswer> {
 
 /** The client waits this much longer than `waitMs`, so that the answer has time to travel. */
 const GRACE_MS = 3_000
+/** Replaces `GRACE_MS` on a slow link. A connection that falls silent is closed much sooner. */
+const SLOW_GRACE_MS = 300_000
 const PAUSE_MS = 100
 
 /** Sends the long polls of one watch. They all go to one node, until that node fails. */
@@ -64,6 +66,7 @@ export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
   private id = ''
   private answered = 0
   private hasBegun = false
+  private graceMs = GRACE_MS
   /** Nodes whose release lacks watches, or a feature of them that this watch needs. */
   private readonly unsupported = new Set<PoolNode>()
 
@@ -144,6 +147,8 @@ export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
         (isOfTable ? isRejected : isMistake)(code) && code !== 'CASSIO_UNAUTHORIZED'
       // While any node is older, no node can watch a table.
       const isFinal = (!isOlder || isOfTable) && (isHopeless || code === 'CASSIO_ABORTED')
+      // If an answer is still arriving, its repeat would not come in time either.
+      if (code === 'CASSIO_TIMEOUT' && this.isLinkBusy) this.graceMs = SLOW_GRACE_MS
       this.leaveNode()
       const { loginError } = session
       if (loginError !== undefined) {
@@ -173,7 +178,7 @@ export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
       ...(level !== 'QUORUM' && { level }),
       ...(needsParents && { needsParents }),
     }
-    const options = { timeoutMs: waitMs + GRACE_MS, signal }
+    const options = { timeoutMs: waitMs + this.graceMs, signal }
     const sentAtMs = caller.session.ports.clock.monotonicMs()
     const terms = { target, isOnce: true }
     const method = 'table' in filter ? 'cql-watch' : 'watch'
@@ -196,6 +201,12 @@ export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
   private get hasLeftDatacenter(): boolean {
     if (this.terms.level === 'QUORUM' || this.node === undefined) return false
     return !this.caller.session.dispatcher().pool.near.includes(this.node)
+  }
+
+  /** Whether the node's bytes keep arriving, while its answers to PINGs are stuck behind them. */
+  private get isLinkBusy(): boolean {
+    const connection = this.node?.connection
+    return connection !== undefined && connection.receivedMs - connection.caughtUpMs > GRACE_MS
   }
 
   private get isOnSlowNode(): boolean {

@@ -92,3 +92,25 @@ describe('watch: a new watch from the cursor of each event', () => {
       }
     }))
 })
+
+test('watch: its signal fires while events are unread: the next call fails', () =>
+  withClient(1, async (client, cluster) => {
+    const aborter = new AbortController()
+    const watch = client.watch({ signal: aborter.signal })
+    await watch.started
+    await Promise.all(['a', 'b'].map((key) => client.set(key, 1)))
+    await cluster.simulation.sleep(200)
+    await watch.next()
+    aborter.abort()
+    await expect(watch.next()).rejects.toMatchObject({ code: 'CASSIO_ABORTED' })
+  }))
+
+test('watch: an answer needs longer on its link than a poll may take: it still arrives', () =>
+  withClient(1, async (client, cluster) => {
+    const watch = client.watch()
+    await watch.started
+    await client.setMany(Array.from({ length: 12 }, (_, i) => [`${i}`, Buffer.alloc(50_000, i)]))
+    await cluster.simulation.sleep(200)
+    cluster.simulation.setLink({ bytesPerMs: 60 }, 'node-0', 'client')
+    for (let i = 0; i < 12; i++) expect((await watch.next()).value?.type).toBe('set')
+  }))
