@@ -1,17 +1,18 @@
-import type { Timer } from '@cassiopeia/env'
+import { within } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
 import type { ClientPorts } from '../options'
 
 /** The release of a lock waits for a 'write'. `disconnect` waits for calls of both kinds. */
 export type CallKind = 'write' | 'other'
 
-/** How long a release waits for writes that may be queued behind a function that needs the lock. */
-const RELEASE_PATIENCE_MS = 250
+/** How often a release checks whether the functions that it waits for may be waiting for it. */
+const RELEASE_CHECK_MS = 250
 
 /** Which lock was asked for, and when. */
 export interface LockRequest {
   readonly name: string
   readonly askedMs: number
+  readonly ttlMs: number
 }
 
 type Ports = Pick<ClientPorts, 'clock' | 'timers'>
@@ -22,24 +23,31 @@ export class OpenCall {
   outsideSinceMs = Number.POSITIVE_INFINITY
   /** Set if the call waits for a lock or the like. */
   awaitedLock: LockRequest | undefined
+  /** The time limit of the application's function. Undefined if the call has no function. */
+  functionMs: number | undefined
+  readonly beganMs: number
   private outsideCount = 0
-  private readonly onEnd = new Set<() => void>()
+  private ending: Promise<void> | undefined
+  private onEnd: (() => void) | undefined
 
   constructor(
     readonly kind: CallKind,
     private readonly ports: Ports,
-    private patienceMs: number,
-  ) {}
+    public patienceMs: number,
+  ) {
+    this.beganMs = ports.clock.monotonicMs()
+  }
 
   /**
-   * Wraps a function of the application. It may never return, or may itself await `disconnect` or a
-   * release. So these stop waiting for the call when the function has run for `timeoutMs`.
+   * Wraps a function of the application. It may never return, or may itself await `disconnect`. So
+   * `disconnect` stops waiting for the call when the function has run for `timeoutMs`.
    * @param timeoutMs The call's own limit, which counts if it is longer than the client's.
    */
   outside<Args extends unknown[], Result>(
     run: (...args: Args) => Result,
     timeoutMs = 0,
   ): (...args: Args) => Result {
+    this.functionMs = timeoutMs || this.patienceMs
     if (timeoutMs > this.patienceMs) this.patienceMs = timeoutMs
     return (...args) => {
       const beganMs = this.ports.clock.monotonicMs()
@@ -55,27 +63,26 @@ export class OpenCall {
   }
 
   end(): void {
-    for (const listener of this.onEnd) listener()
+    this.onEnd?.()
+  }
+
+  /** Resolves when the call ends. The call must still be open. */
+  ended(): Promise<void> {
+    this.ending ??= new Promise((resolve) => {
+      this.onEnd = resolve
+    })
+    return this.ending
   }
 
   /** Resolves when the call has ended, or is stuck in the application's code. */
-  settled(): Promise<void> {
+  async settled(): Promise<void> {
     const { clock, timers } = this.ports
-    return new Promise((resolve) => {
-      let timer: Timer | undefined
-      const stop = (): void => {
-        timer?.cancel()
-        this.onEnd.delete(stop)
-        resolve()
-      }
-      const check = (): void => {
-        const leftMs = this.outsideSinceMs + this.patienceMs - clock.monotonicMs()
-        if (leftMs <= 0) stop()
-        else timer = timers.after(Math.min(Math.ceil(leftMs), this.patienceMs), check)
-      }
-      this.onEnd.add(stop)
-      check()
-    })
+    const ended = this.ended().then(() => true)
+    for (;;) {
+      const leftMs = this.outsideSinceMs + this.patienceMs - clock.monotonicMs()
+      if (leftMs <= 0) return
+      if (await within(timers, Math.min(Math.ceil(leftMs), this.patienceMs), ended)) return
+    }
   }
 }
 
@@ -145,42 +152,49 @@ export class OpenCalls {
   }
 
   /**
-   * Waits for the writes that are open now, before `lock` is released. A function that was running
-   * when this client asked for that lock may hold it or wait for it, so its call is skipped. Other
-   * writes may be queued behind such a function, so the wait ends if it keeps running. It also
-   * ends if a function may be waiting for another lock, whose release may come after this one.
-   * @param sent Waits for single requests, with or without the keys that transactions have read.
+   * Waits for the open writes that may have been made under `lock`, before the lock is freed. The
+   * function of an `update` or transaction may in turn wait for the release, in two ways:
+   *
+   * - It may hold the lock or wait for it, if it was running when this client asked for that lock.
+   *   Its call is skipped. Only `AsyncLocalStorage` could tell which code has asked, and that slows
+   *   every promise of the process.
+   * - It may await `release`, or what follows it, such as the release of an outer lock. So
+   *   `onHeldUp` answers the caller of `release` early, while the lock stays held.
+   *
+   * A function that never returns keeps the lock for `ttlMs`, as a dead holder would.
    */
-  async writesEnded(
-    lock: LockRequest,
-    sent: (skipsClaimed: boolean) => Promise<unknown> | undefined,
-  ): Promise<void> {
-    const writes = (): OpenCall[] => [...this.calls].filter(({ kind }) => kind === 'write')
-    const begun = writes()
-    const lockers = (isAnyLock = false): OpenCall[] => {
-      let { askedMs } = lock
-      for (const { awaitedLock } of this.calls)
-        if (awaitedLock && (isAnyLock || awaitedLock.name === lock.name))
-          askedMs = Math.max(askedMs, awaitedLock.askedMs)
-      return writes().filter((call) => call.outsideSinceMs <= askedMs)
+  async writesEnded(lock: LockRequest, onHeldUp: () => void): Promise<void> {
+    const { clock, timers } = this.ports()
+    const writes = [...this.calls].filter(
+      ({ kind, functionMs, beganMs }) =>
+        kind === 'write' && (functionMs !== undefined || beganMs >= lock.askedMs),
+    )
+    for (let isFirst = true; ; isFirst = false) {
+      const nowMs = clock.monotonicMs()
+      const askedMs = Math.max(lock.askedMs, this.lastAskedMs(lock.name))
+      const keepMs = this.state === 'open' ? lock.ttlMs : 0
+      const left = writes.filter(
+        (call) =>
+          this.calls.has(call) &&
+          call.outsideSinceMs > Math.max(askedMs, nowMs - Math.max(call.patienceMs, keepMs)),
+      )
+      if (left.length === 0) return
+      const anyAskedMs = this.lastAskedMs()
+      // After half of its time, a transaction can still commit.
+      const mayWait = ({ outsideSinceMs, functionMs = 0 }: OpenCall): boolean =>
+        outsideSinceMs <= Math.max(anyAskedMs, nowMs - Math.min(functionMs, this.timeoutMs) / 2)
+      if (!isFirst && left.some(mayWait)) onHeldUp()
+      await within(timers, RELEASE_CHECK_MS, Promise.all(left.map((call) => call.ended())))
     }
-    const mayBeStuck = (): boolean =>
-      lockers().length > 0 || lockers(true).some((call) => begun.includes(call))
-    let timer: Timer | undefined
-    const heldUp = new Promise<true>((resolve) => {
-      const watch = (): void => {
-        const check = (): void => (mayBeStuck() ? resolve(true) : watch())
-        timer = this.ports().timers.after(RELEASE_PATIENCE_MS, check)
-      }
-      watch()
-    })
-    const skipped = new Set(lockers())
-    const ended = Promise.all(begun.map((call) => skipped.has(call) || call.settled()))
-    const isHeldUp =
-      (await Promise.race([heldUp, ended])) === true ||
-      (await Promise.race([heldUp, sent(lockers().length > 0)])) === true
-    timer?.cancel()
-    if (isHeldUp) await sent(true)
+  }
+
+  /** When the latest wait for this lock began, among those that still last. Default: any lock. */
+  private lastAskedMs(name?: string): number {
+    let askedMs = Number.NEGATIVE_INFINITY
+    for (const { awaitedLock } of this.calls)
+      if (awaitedLock && (name === undefined || awaitedLock.name === name))
+        askedMs = Math.max(askedMs, awaitedLock.askedMs)
+    return askedMs
   }
 }
 

@@ -159,9 +159,13 @@ export class Session {
     return this.closing
   }
 
-  /** Waits until the writes that have begun so far have ended, and can no longer take effect. */
-  writesEnded(lock: LockRequest): Promise<void> {
-    return this.calls.writesEnded(lock, (skips) => this.link?.dispatcher.order.writesEnded(skips))
+  /**
+   * Waits until the writes that were made under `lock` have ended, and can no longer take effect.
+   * @param onHeldUp See `OpenCalls.writesEnded`.
+   */
+  async writesEnded(lock: LockRequest, onHeldUp: () => void): Promise<void> {
+    await this.calls.writesEnded(lock, onHeldUp)
+    await this.link?.dispatcher.order.writesEnded()
   }
 
   /**
@@ -268,7 +272,7 @@ export class Session {
     await calls.settled()
     const dispatcher = this.link?.dispatcher
     if (this.holdings.size > 0 || dispatcher?.view === undefined) {
-      await dispatcher?.order.writesEnded(true)
+      await dispatcher?.order.writesEnded()
     }
     this.connectAborter.abort()
     await Promise.allSettled([...this.holdings].map((holding) => holding.release()))

@@ -54,7 +54,7 @@ export interface Held {
   /** Fires when the lock is or may be lost. */
   readonly signal: AbortSignal
   /**
-   * Waits for the writes that the client has begun, and releases the lock. If this fails, the client
+   * Waits for the writes that were begun under the lock, and releases it. If this fails, the client
    * keeps trying in the background for `ttlMs`. May be called twice.
    */
   release(): Promise<void>
@@ -218,14 +218,17 @@ export class LineMembership implements Held, Holding {
     if (this.hasLeft) return Promise.resolve()
     const { session } = this.ports
     this.isReleased = true
-    this.releasing ??= session.calls
-      .finish(async () => {
-        await session.writesEnded(this.request)
-        await this.leave()
-      })
-      .finally(() => {
-        this.releasing = undefined
-      })
+    this.releasing ??= new Promise((resolve, reject) => {
+      session.calls
+        .finish(async () => {
+          await session.writesEnded(this.request, resolve)
+          await this.leave()
+        })
+        .finally(() => {
+          this.releasing = undefined
+        })
+        .then(resolve, reject)
+    })
     return this.releasing
   }
 
@@ -279,7 +282,8 @@ export class LineMembership implements Held, Holding {
   }
 
   private get request(): LockRequest {
-    return { name: encodeKey(this.key).toString('latin1'), askedMs: this.askedMs }
+    const { key, askedMs, ttlMs } = this
+    return { name: encodeKey(key).toString('latin1'), askedMs, ttlMs }
   }
 
   private get nowMs(): number {

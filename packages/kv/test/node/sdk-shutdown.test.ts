@@ -1,6 +1,7 @@
+import type { CassioClient, Transaction } from '@cassiopeia/client'
 import { CassioError } from '@cassiopeia/protocol'
 import { withPrograms } from './sdk-programs'
-import { failure } from './support'
+import { connectClient, failure } from './support'
 
 const never = (): Promise<never> => new Promise(() => {})
 const pairs = (prefix: string, count: number) =>
@@ -103,6 +104,75 @@ test("lock: an update's function waits for an outer lock: the inner release is n
     await sleep(50)
     expect(await timeOf(inner.release().then(() => outer.release()))).toBeLessThan(500)
     await updating
+  }))
+
+/** Resolves to the value of 'a' that the next holder of 'lock' reads. */
+async function readByNextHolder(client: CassioClient): Promise<unknown> {
+  await client.coordination.lock('lock')
+  return client.get('a')
+}
+
+test("lock: an older transaction's function still runs: the next holder sees the writes", () =>
+  withPrograms(async ({ one, two, sleep }) => {
+    const older = one.transaction((t) => t.get('a').then(() => sleep(600)))
+    await sleep(5)
+    for (const write of [() => one.set('a', 1), () => one.update('a', () => sleep(300))]) {
+      const held = await one.coordination.lock('lock')
+      const written = jest.fn()
+      void write().then(written)
+      await held.release()
+      expect([written.mock.calls.length, await two.has('lock')]).toEqual([1, false])
+    }
+    await older
+  }))
+
+test('lock: a slow update outlasts timeoutMs, and another lock is awaited: the lock stays', () =>
+  withPrograms(async ({ cluster, two, sleep }) => {
+    const hasty = await connectClient(cluster, { name: 'hasty', timeoutMs: 300 })
+    const other = await two.coordination.lock('other')
+    const held = await hasty.coordination.lock('lock')
+    const read = readByNextHolder(two)
+    const updating = hasty.update('a', () => sleep(700).then(() => 1))
+    await sleep(20)
+    const waiting = hasty.coordination.lock('other')
+    await held.release()
+    expect(await read).toBe(1)
+    await Promise.all([updating, other.release(), waiting])
+    await hasty.disconnect()
+  }))
+
+test("lock: a transaction's function awaits its release: it commits before the next holder", () =>
+  withPrograms(async ({ one, two }) => {
+    const held = await one.coordination.lock('lock')
+    const read = readByNextHolder(two)
+    const write = async (t: Transaction): Promise<void> => {
+      t.set('a', 1)
+      await held.release()
+    }
+    await one.transaction(write, { timeoutMs: 600 })
+    expect(await read).toBe(1)
+  }))
+
+test("lock: an update's function never returns: the lock is free after ttlMs", () =>
+  withPrograms(async ({ one, two, sleep }) => {
+    const held = await one.coordination.lock('lock', { ttlMs: 6_000 })
+    void one.update('a', never)
+    await held.release()
+    await sleep(4_000)
+    expect(await two.has('lock')).toBe(false)
+  }))
+
+test('lock: a long deletePrefix began before it: the release does not wait for that', () =>
+  withPrograms(async ({ cluster, two, sleep, timeOf }) => {
+    await two.setMany(pairs('old:', 40))
+    const slow = await connectClient(cluster, { name: 'slow', inFlightMax: 4 })
+    cluster.simulation.setDistance('slow', 'node-0', 20)
+    const deleting = slow.deletePrefix('old:')
+    await sleep(1)
+    const held = await slow.coordination.lock('lock')
+    expect(await timeOf(held.release())).toBeLessThan(200)
+    expect(await timeOf(deleting)).toBeGreaterThan(200)
+    await slow.disconnect()
   }))
 
 test("disconnect: an update's function never returns: ends after timeoutMs", () =>

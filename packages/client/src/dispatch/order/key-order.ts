@@ -228,14 +228,12 @@ export class KeyOrder {
     this.review(lane)
   }
 
-  /**
-   * Resolves when the writes that have entered so far have ended, with all their attempts.
-   * @param skipsClaimed Leaves out the keys that a running transaction has claimed.
-   */
-  writesEnded(skipsClaimed: boolean): Promise<unknown> {
-    const ids = new Set(this.lanes.keys())
+  /** Resolves when the writes that have entered so far have ended, with all their attempts. */
+  writesEnded(): Promise<unknown> {
+    const ids = new Set<number>()
+    for (const { id, running, queue, parked, strays, holder } of this.lanes.values())
+      if (holder || running.size + queue.length + parked.length + strays.length > 0) ids.add(id)
     for (const lone of this.slots) if (lone !== undefined) ids.add(lone.laneId)
-    if (skipsClaimed) for (const id of ids) if (this.lanes.get(id)?.claimants.size) ids.delete(id)
     return Promise.all(
       [...ids].map((id) => {
         const hold = this.hold(id, undefined)
