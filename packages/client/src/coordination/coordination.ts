@@ -5,7 +5,7 @@ import type { Key } from '../keys/keys'
 import { Barriers } from './barriers'
 import type { CoordinationClient } from './coordination-client'
 import { Gate } from './gate'
-import { isAdmitted, isLine, isWithin, type LockLine } from './line'
+import { isAdmitted, isWithin, type LockLine } from './line'
 import {
   type Held,
   type HoldOptions,
@@ -17,7 +17,7 @@ import {
 import { checkOwnValue, siblingKey } from './shared-value'
 import { Signals } from './signals'
 import { isOutage, Wait } from './waiting'
-import { Workers } from './workers'
+import { readNames, Workers } from './workers'
 
 /** Options of `once`. */
 export interface OnceOptions extends Omit<HoldOptions, 'ttlMs'> {
@@ -109,8 +109,7 @@ export class Coordination {
 
   /** The `name` that the current leader passed to `lead`; undefined when there is no leader. */
   async leader<Name = unknown>(key: Key): Promise<Name | undefined> {
-    const line = await this.client.get(key, { consistency: 'SERIAL' })
-    return checkOwnValue<LockLine>(line, isLine)?.entries[0]?.data as Name | undefined
+    return (await readNames(this.client, key, this.ports()))[0] as Name | undefined
   }
 
   /**

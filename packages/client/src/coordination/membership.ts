@@ -94,6 +94,8 @@ const BEATS_PER_TTL = 3
 const BEATS_PER_JOIN = 2 ** 32
 /** The pause before a failed request is repeated. */
 const RETRY_MS = 500
+const REMOVED =
+  'other members removed the holder because it showed no sign of life, or its key was deleted'
 
 /**
  * This program's entry in a line. A line is the queue that a lock, semaphore or barrier stores
@@ -124,6 +126,8 @@ export class LineMembership implements Held, Holding {
   /** Until this time no other member can have removed this entry as dead. */
   private safeUntilMs = 0
   private beatAtMs = 0
+  /** Why the holder's last heartbeat has failed. */
+  private beatError: Error | undefined
   private joins = 0
   private isJoining = false
   private lastJoin: Promise<void> | undefined
@@ -421,7 +425,8 @@ export class LineMembership implements Held, Holding {
 
   private expire(): void {
     const time = formatDuration(this.ttlMs)
-    const silence = new Error(`no node has accepted a sign of life for ${time}`)
+    const why = this.beatError === undefined ? '' : `: ${this.beatError.message}`
+    const silence = new Error(`no node has accepted a sign of life for ${time}${why}`)
     this.lose(this.ports.session.lateLoginError ?? silence)
   }
 
@@ -431,9 +436,10 @@ export class LineMembership implements Held, Holding {
 
   private async renew(): Promise<void> {
     try {
-      if (!(await this.beat()))
-        this.lose(new Error('other members removed the holder because it showed no sign of life'))
+      if (!(await this.beat())) this.lose(new Error(REMOVED))
+      this.beatError = undefined
     } catch (error) {
+      this.beatError = error as Error
       if ((error as CassioError).code === 'CASSIO_NO_KEYSPACE') this.lose(error as Error)
       // Try again soon, until the loss timer fires.
       this.beatAtMs = this.nowMs + RETRY_MS

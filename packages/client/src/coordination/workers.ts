@@ -1,4 +1,4 @@
-import { asUnknown, type CassioError, isMistake } from '@cassiopeia/protocol'
+import { asUnknown, type CassioError, isMistake, withoutOverdue } from '@cassiopeia/protocol'
 import { checkNames } from '../call-options'
 import { notify } from '../events'
 import type { Key } from '../keys/keys'
@@ -59,8 +59,7 @@ export class Workers {
 
   /** The names of the current workers, in the order in which they joined. */
   async names(): Promise<unknown[]> {
-    const line = await this.client.get(this.key, { consistency: 'SERIAL' })
-    return (checkOwnValue<LockLine>(line, isLine)?.entries ?? []).map(({ data }) => data)
+    return readNames(this.client, this.key, this.ports)
   }
 
   /**
@@ -95,4 +94,17 @@ export class Workers {
     }
     return endedCount
   }
+}
+
+/** Reads the names in a line, in order. Dead members may still be stored, but are left out. */
+export async function readNames(
+  client: CoordinationClient,
+  key: Key,
+  { session, clock }: LinePorts,
+): Promise<unknown[]> {
+  const { pool } = session.dispatcher()
+  const line = checkOwnValue<LockLine>(await client.get(key, { consistency: 'SERIAL' }), isLine)
+  // Either time may be too late, after a step of a clock. That must not hide a live member.
+  const wallMs = Math.min(pool.wallMs(), pool.stampFloor(clock.monotonicMs()))
+  return (line && withoutOverdue(line, wallMs))?.entries.map(({ data }) => data) ?? []
 }

@@ -5,6 +5,7 @@ import type { SimulatedCluster } from '@cassiopeia/server'
 import { byTier } from '../../../../test/tiers'
 import { SharedLine } from '../../../client/src/coordination/shared-line'
 import { LineEdits } from '../../src/services/keys/line-edits'
+import { withPrograms } from './sdk-programs'
 import { connectClient, failure, withCluster } from './support'
 
 afterEach(() => jest.restoreAllMocks())
@@ -180,3 +181,26 @@ test('lock: its line is full: further callers are refused, and the others are se
     expect(await cluster.run(Promise.all(outcomes))).toEqual([...served, ...refused])
   })
 })
+
+test('leader: it dies with a follower, and the node restarts: it is not named once overdue', () =>
+  withPrograms(async ({ cluster, one, two, sleep, cutOff }) => {
+    await one.coordination.lead('leader', 'first', { ttlMs: 1_000 })
+    one.coordination.lead('leader', 'second', { ttlMs: 600_000 }).catch(() => {})
+    await sleep(100)
+    cutOff()
+    await cluster.restart(0)
+    await sleep(17_000)
+    expect(await two.coordination.leader('leader')).toBe('second')
+    cluster.heal()
+  }))
+
+test('lock: its key is deleted or overwritten: the reason of the loss says so', () =>
+  withPrograms(async ({ one, two, sleep }) => {
+    const held = await Promise.all(
+      ['a', 'b'].map((key) => one.coordination.lock(key, { ttlMs: 1_000 })),
+    )
+    await Promise.all([two.del('a'), two.set('b', 'text')])
+    await sleep(1_100)
+    expect(held[0]!.signal.reason.message).toMatch(/its key was deleted/)
+    expect(held[1]!.signal.reason.message).toMatch(/used for something else/)
+  }))

@@ -102,6 +102,26 @@ function isExclusive({ kind }: LockLineEntry): boolean {
 /** The nodes' clocks, which decide on expiry, may differ by this much. */
 export const CLOCKS_APART_MS = 15_000
 
+/**
+ * Notes when each heartbeat was first seen, and removes the entries whose heartbeat is overdue.
+ * Returns undefined if the key can be deleted.
+ */
+export function withoutOverdue(line: LockLine, wallMs: number): LockLine | undefined {
+  const entries = line.entries.map(
+    (each): LockLineEntry => (isSeen(each) ? each : { ...each, seen: [each.beat, wallMs] }),
+  )
+  return filterLine({ ...line, entries }, (each) => overdueMs(each) > wallMs)
+}
+
+function isSeen({ beat, seen }: LockLineEntry): boolean {
+  return seen?.[0] === beat && Number.isFinite(seen[1])
+}
+
+/** When an entry of `withoutOverdue` becomes overdue, by the wall clock. */
+export function overdueMs({ seen, ttlMs }: LockLineEntry): number {
+  return seen![1] + ttlMs + CLOCKS_APART_MS
+}
+
 /** How long a barrier remembers its rounds while no caller waits at it. */
 const ROUND_KEPT_MS = 3_600_000
 

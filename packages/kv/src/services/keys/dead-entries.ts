@@ -1,12 +1,11 @@
 import type { Ports, Timer } from '@cassiopeia/env'
 import {
-  CLOCKS_APART_MS,
   EXPIRY_MS_MAX,
-  filterLine,
   KeyMap,
   keptForMs,
   type LockLine,
   type LockLineEntry,
+  overdueMs,
 } from '@cassiopeia/protocol'
 
 /**
@@ -16,32 +15,16 @@ import {
  * measure this:
  *
  * 1. The wall clock. The entry stores when its `beat` was first seen, and each edit on any node
- *    removes overdue entries. Wall clocks differ, so this rule waits `CLOCKS_APART_MS` longer. The
- *    key expires when the last entry is overdue.
+ *    removes overdue entries (`withoutOverdue`). Wall clocks differ, so this rule waits
+ *    `CLOCKS_APART_MS` longer. The key expires when the last entry is overdue.
  * 2. The monotonic clock of the node that has edited the line, which needs no margin. `LineSweeper`
  *    uses it for lines in which a member may be waiting, and also applies rule 1 on time.
  */
-
-/** Applies rule 1. Returns undefined if the key can be deleted. */
-export function withoutOverdue(line: LockLine, wallMs: number): LockLine | undefined {
-  const entries = line.entries.map(
-    (each): LockLineEntry => (isSeen(each) ? each : { ...each, seen: [each.beat, wallMs] }),
-  )
-  return filterLine({ ...line, entries }, (each) => overdueMs(each) > wallMs)
-}
 
 /** The expiry time of the key. @param line A result of `withoutOverdue`. */
 export function expiryOf(line: LockLine, wallMs: number): number {
   const lastMs = line.entries.reduce((ms, each) => Math.max(ms, overdueMs(each)), 0)
   return Math.min(Math.ceil(lastMs || wallMs + keptForMs(line)), EXPIRY_MS_MAX)
-}
-
-function isSeen({ beat, seen }: LockLineEntry): boolean {
-  return seen?.[0] === beat && Number.isFinite(seen[1])
-}
-
-function overdueMs({ seen, ttlMs }: LockLineEntry): number {
-  return seen![1] + ttlMs + CLOCKS_APART_MS
 }
 
 /** Whether no heartbeat or new join lies between two versions of an entry. */

@@ -12,11 +12,12 @@ import {
   type SerialAnswer,
   type StampText,
   updateLineEntry,
+  withoutOverdue,
 } from '@cassiopeia/protocol'
 import type { Effect, KeyState } from '../../replication/paxos/operations/advance'
 import { found } from '../../replication/paxos/operations/commands'
 import type { OperationOptions, SerialService } from '../../replication/paxos/serial-service'
-import { expiryOf, LineSweeper, withoutOverdue } from './dead-entries'
+import { expiryOf, LineSweeper } from './dead-entries'
 import { LineCodec, parseEdit } from './line-codec'
 import { LineJoins, NEXT_WAVE, type Turn } from './line-joins'
 
