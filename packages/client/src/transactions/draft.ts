@@ -74,15 +74,15 @@ export interface DraftedKey {
 /** The keys of a transaction, indexed by each key's bytes as latin1 text. */
 export type DraftedKeys = ReadonlyMap<string, DraftedKey>
 
+interface Entry extends DraftedKey {
+  /** All reads return this one object. A transfer from an account to itself relies on that. */
+  readonly value: unknown
+}
+
 /** Records what one run of a transaction reads and changes. */
 class Draft implements Transaction {
   /** Reads in flight are promises, so that each key is read only once. */
-  private readonly entries = new KeyMap<DraftedKey | Promise<DraftedKey>>()
-  /**
-   * The results of pending calls of `get`. Concurrent calls for one key share a value, so that none
-   * undoes another's change of it. A later call decodes the key again, and so sees only `set`.
-   */
-  private readonly values = new KeyMap<Promise<unknown>>()
+  private readonly entries = new KeyMap<Entry | Promise<Entry>>()
   readonly period = new ChangePeriod()
 
   constructor(private readonly find: FindKey) {}
@@ -90,17 +90,23 @@ class Draft implements Transaction {
   async get<T = unknown>(key: Key): Promise<T | undefined> {
     const bytes = encodeKey(key)
     const name = bytes.toString('latin1')
-    const entry =
-      this.entries.get(name) ??
-      this.find(bytes, name).then((found) => ({ key: bytes, found, next: undefined }))
-    this.entries.set(name, entry)
-    const value = this.values.get(name) ?? Promise.resolve(entry).then(decodeDrafted)
-    this.values.set(name, value)
-    try {
-      return (await this.period.track(value)) as T | undefined
-    } finally {
-      if (this.values.get(name) === value) this.values.delete(name)
+    let entry = this.entries.get(name)
+    if (entry === undefined) {
+      entry = this.find(bytes, name).then((found) => {
+        const { stored } = found
+        const value = stored && decodeValue(stored.kind, stored.bytes)
+        return { key: bytes, found, value, next: undefined }
+      })
+      this.entries.set(name, entry)
     }
+    return (await this.period.track(this.currentValue(name, entry))) as T | undefined
+  }
+
+  private async currentValue(name: string, entry: Entry | Promise<Entry>): Promise<unknown> {
+    const { value } = await entry
+    // The key may have been set while it was read.
+    const now = this.entries.get(name)
+    return now instanceof Promise || now === undefined ? value : now.value
   }
 
   set(key: Key, value: unknown, options: TransactionWriteOptions = {}): void {
@@ -110,11 +116,11 @@ class Draft implements Transaction {
     const cell = valueCell(bytes, value, { ttlMs, expiresAtMs, stamp: undefined })
     const stored = { bytes: Buffer.from(cellValue(cell, 0)), kind: cellKind(cell, 0) }
     const next = { ...stored, expiryMs: expiresAtMs ?? 0, ...(ttlMs !== undefined && { ttlMs }) }
-    this.change(bytes, next)
+    this.change(bytes, next, decodeValue(next.kind, next.bytes))
   }
 
   del(key: Key): void {
-    this.change(encodeKey(key), null)
+    this.change(encodeKey(key), null, undefined)
   }
 
   /**
@@ -127,26 +133,20 @@ class Draft implements Transaction {
     return new KeyMap(names.map((name, i) => [name, entries[i]!]))
   }
 
-  private change(key: Buffer, next: GivenValue | null): void {
+  private change(key: Buffer, next: GivenValue | null, value: unknown): void {
     if (!this.period.admitsChange()) return
     const name = key.toString('latin1')
-    this.values.delete(name)
     const entry = this.entries.get(name)
     if (entry instanceof Promise) {
       // The key was read, so the commit must still check what was found.
-      const changed = entry.then(({ found }) => ({ key, found, next }))
+      const changed = entry.then(({ found }) => ({ key, found, value, next }))
       // `get` and `keys` report a failed read.
       changed.catch(() => {})
       this.entries.set(name, changed)
       return
     }
-    this.entries.set(name, { key, found: entry?.found, next })
+    this.entries.set(name, { key, found: entry?.found, value, next })
   }
-}
-
-function decodeDrafted({ found, next }: DraftedKey): unknown {
-  const stored = next === undefined ? found?.stored : next
-  return stored ? decodeValue(stored.kind, stored.bytes) : undefined
 }
 
 /** The result of running a transaction's function once. */

@@ -129,23 +129,18 @@ describe('functions that misbehave', () => {
       expect(await client.get('a')).toBe(1)
     }))
 
-  test('a transaction changes a value without setting it: later reads do not see that', () =>
+  test('a transaction transfers from an account to itself: the balance stays', () =>
     withClient(async (client) => {
-      await client.set('stock', { n: 5 })
-      const take = async (t: Transaction, n: number) => {
-        const stock = (await t.get<{ n: number }>('stock'))!
-        stock.n -= n
-        if (stock.n >= 0) t.set('stock', stock)
-      }
-      const last = await client.transaction(async (t) => {
-        await take(t, 9)
-        await Promise.all([take(t, 1), take(t, 1)])
-        await take(t, 9)
-        const before = t.get('stock')
-        t.del('stock')
-        return [await before, await t.get('stock')]
+      await client.set('ann', { balance: 100 })
+      await client.transaction(async (t) => {
+        const from = (await t.get<{ balance: number }>('ann'))!
+        const to = (await t.get<{ balance: number }>('ann'))!
+        from.balance -= 10
+        to.balance += 10
+        t.set('ann', from)
+        t.set('ann', to)
       })
-      expect(last).toEqual([{ n: 3 }, undefined])
+      expect(await client.get('ann')).toEqual({ balance: 100 })
     }))
 
   test('a transaction hangs: it ends at its timeout or signal, and frees its keys', () =>
