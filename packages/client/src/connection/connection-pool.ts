@@ -310,7 +310,10 @@ export class ConnectionPool implements ConnectionOwner {
       return
     }
     if (this.isOfOtherCluster(connection)) {
-      if (this.ready.length > 0) {
+      // A cluster that was founded anew takes the old one's place. But a member's address may also
+      // lead to an unrelated cluster, as 127.0.0.1 does if the client comes through a tunnel.
+      if (this.ready.length > 0 || !(node.isContactPoint || node.hasServed)) {
+        node.hasServed = false
         connection.close(otherClusterError())
         return
       }
@@ -323,6 +326,7 @@ export class ConnectionPool implements ConnectionOwner {
     }
     node.lastError = undefined
     node.isRefusing = false
+    node.hasServed = true
     node.hybrid = connection.hybrid
     node.clock = connection
     this.ready = [...this.ready, node]

@@ -29,6 +29,8 @@ export class PoolNode implements Routable {
   isRefusing = false
   /** Whether the node has used TLS. If so, a claim to have no TLS counts as a downgrade attack. */
   hasHadTls = false
+  /** Whether this address has led to the cluster in use, and to no other cluster since. */
+  hasServed = false
   redial: Timer | undefined
   readonly delay = new NodeDelay()
 

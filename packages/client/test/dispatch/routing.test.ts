@@ -175,6 +175,30 @@ describe('client: routing', () => {
     expect(client.clusterMap().clusterId).toBe('c')
   })
 
+  it("client: a member's address leads to another cluster: an outage does not move it there", async () => {
+    const world = await World.make({ nodes: ['n1', 'n2'] })
+    const map = clusterMap(['n1'], 1, 1)
+    world.cluster.map = { ...map, members: [{ ...map.members[0]!, address: 'n2:9000' }] }
+    const other = { map: clusterMap(['n2'], 1, 1, 'other'), cells: new Map() }
+    Object.assign(world.node('n2').options, { cluster: other })
+    const client = await world.connected({ contactPoints: ['n1:9000'] })
+    world.process('n1').kill()
+    await world.simulation.advance(500)
+    await world.restart('n1')
+    await world.run(client.set('k', 1))
+    expect([world.cluster.cells.size, other.cells.size]).toEqual([1, 0])
+  })
+
+  it('client: a cluster founded again without the contact point: is used', async () => {
+    const world = await World.make()
+    const client = await world.connected({ contactPoints: ['n1:9000'] })
+    for (const name of ['n1', 'n2', 'n3']) world.process(name).kill()
+    world.cluster.map = clusterMap(['n2', 'n3'], 1, 2, 'anew')
+    for (const name of ['n2', 'n3']) await world.restart(name)
+    await world.run(client.set('k', 1))
+    expect(client.clusterMap().clusterId).toBe('anew')
+  })
+
   it('client: a cluster founded again at the same addresses: is used', async () => {
     const world = await World.make()
     world.cluster.map = clusterMap(['n1', 'n2', 'n3'], 8)
