@@ -37,16 +37,21 @@ export function optionsOfEnvironment(environment: Variables, given: ClientOption
 
 /** The program's own options win. The fields of `tls` are merged one by one. */
 function merge(found: ClientOptions, given: ClientOptions): ClientOptions {
-  const defined = Object.entries(given).filter(([, value]) => value !== undefined)
-  return { ...found, ...Object.fromEntries(defined), tls: mergeTls(found.tls, given.tls) }
+  return { ...overlay(found, given), tls: mergeTls(found.tls, given.tls) }
+}
+
+/** An undefined field of `given` counts as left out. */
+function overlay<Options extends object>(found: Options, given: Options): Options {
+  const defined = Object.entries(given ?? {}).filter(([, value]) => value !== undefined)
+  return { ...found, ...Object.fromEntries(defined) }
 }
 
 function mergeTls(found: ClientOptions['tls'], given: ClientOptions['tls']): ClientOptions['tls'] {
   if (given === true) return found || true
   if (!given || !found || found === true) return given ?? found
   const read = (tls: typeof given) => (typeof tls === 'function' ? tls() : tls)
-  if (typeof found !== 'function' && typeof given !== 'function') return { ...found, ...given }
-  return async () => ({ ...(await read(found)), ...(await read(given)) })
+  if (typeof found !== 'function' && typeof given !== 'function') return overlay(found, given)
+  return async () => overlay(await read(found), await read(given))
 }
 
 function optionsOf(variables: Variables, ofUrl: Variables, given: ClientOptions): ClientOptions {

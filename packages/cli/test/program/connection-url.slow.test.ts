@@ -106,9 +106,9 @@ test("url: the program's own login or TLS function: the named CA still counts", 
   for (const secret of [{ CASSIO_SECRET: PASSWORD }, { CASSIO_SECRET_FILE: `${folder}/none` }]) {
     expect(await read({ CASSIO_URL: host, CASSIO_TLS_CA: caFile, ...secret }, ann)).toBe('plain')
   }
-  expect(await read({ CASSIO_URL: urlOf('ann', `?ca=${caFile}`) }, { tls: () => ({}) })).toBe(
-    'plain',
-  )
+  for (const tls of [{ ca: undefined }, () => ({ ca: undefined })]) {
+    expect(await read({ CASSIO_URL: urlOf('ann', `?ca=${caFile}`) }, { tls })).toBe('plain')
+  }
 })
 
 const onLinux = process.platform === 'linux' ? test : test.skip
