@@ -6,7 +6,7 @@
  * later call overtakes it, not even one through the parent client.
  */
 
-import type { CassioError } from '@cassiopeia/protocol'
+import { type CassioError, KeyMap } from '@cassiopeia/protocol'
 import {
   type CallOptions,
   checkNames,
@@ -124,18 +124,33 @@ export class SchemaClient {
         last = andThen(last, step)
         if (isPending(last)) last.then(undefined, () => {})
       }
-      const get = async (key: Key) =>
-        this.checker.read(key, await andThen(last, () => plain.get(key)))
+      // Reads of one key share their object, as they do without a schema.
+      const reads = new KeyMap<{ readonly stored: unknown; readonly output: unknown }>()
+      const get = async (given: Key) => {
+        const key = encodeBound(given, 'key')
+        const name = key.toString('latin1')
+        const stored = await andThen(last, () => plain.get(key))
+        if (reads.get(name)?.stored !== stored) {
+          reads.set(name, { stored, output: this.checker.read(key, stored) })
+        }
+        return reads.get(name)?.output
+      }
       try {
         const result = await body({
           get: (key) => period.track(get(key)),
-          set: (key, given, givenTerms) => {
-            const terms = copyOptions(givenTerms)
-            inTurn(() =>
-              andThen(this.checker.write(key, given), (value) => plain.set(key, value, terms)),
-            )
+          set: (givenKey, given, givenTerms) => {
+            const [key, terms] = [encodeBound(givenKey, 'key'), copyOptions(givenTerms)]
+            const checked = this.checkAll([[key, given]])
+            const set = ([value]: unknown[]) => {
+              reads.delete(key.toString('latin1'))
+              plain.set(key, value, terms)
+            }
+            inTurn(() => andThen(checked, set))
           },
-          del: (key) => inTurn(() => plain.del(key)),
+          del: (given) => {
+            const key = encodeBound(given, 'key')
+            inTurn(() => plain.del(key))
+          },
           keyspace: (name) => plain.keyspace(name),
         })
         await Promise.all([last, period.seal(this.core.session.ports.timers)])

@@ -78,10 +78,16 @@ export class ValueChecker {
    * fields are stored beside the given ones, which a transform may have renamed.
    * @throws CassioError CASSIO_INVALID, also if no read could accept the value.
    */
-  write(key: Key, given: unknown): Soon<unknown> {
+  write(key: Key, value: unknown): Soon<unknown> {
+    // The caller may change its value during an async check, so an exact copy replaces the value.
+    const copy = attempt(
+      () => asStored(value),
+      () => undefined,
+    )
+    const isExact = isDeepStrictEqual(copy, value)
+    const given = isExact ? copy : value
     return andThen(this.parse(key, given, 'the new value'), (output) => {
-      if (isDeepStrictEqual(output, given) && isDeepStrictEqual(asStored(given), given))
-        return given
+      if (isExact && isDeepStrictEqual(output, given)) return given
       const choose = (choice: unknown, otherwise: () => Soon<unknown>) =>
         andThen(this.readsAs(choice, output), (fits) => (fits ? choice : otherwise()))
       const asGiven = () =>

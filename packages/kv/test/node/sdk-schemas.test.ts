@@ -146,6 +146,38 @@ test.each([undefined, 2])('schemas: delay %s: a late change tears no transaction
   }),
 )
 
+test.each([undefined, 2])('schemas: delay %s: a transfer to the same account keeps the sum', (ms) =>
+  cluster.run(async () => {
+    const accounts = client.withPrefix(`l${ms}:`, { schema: schemaOf(() => ms) })
+    await accounts.set('ann', { n: 100 })
+    await accounts.transaction(async (t) => {
+      const [from, to] = [(await t.get('ann'))!, (await t.get('ann'))!]
+      from.n -= 10
+      to.n += 10
+      t.set('ann', from)
+      t.set('ann', to)
+    })
+    expect(await accounts.get('ann')).toEqual({ n: 100 })
+  }),
+)
+
+test('schemas: a key and a value are reused during an async check: each write keeps its own', () =>
+  cluster.run(async () => {
+    const validate = (value: unknown) =>
+      sleep(cluster.clientPorts().timers, 2).then(() => ({ value }))
+    const schema: StandardSchema = { '~standard': { version: 1, vendor: 'test', validate } }
+    const counts = client.withPrefix('m:', { schema })
+    await counts.transaction((t) => {
+      const [key, value] = [Buffer.alloc(1), { n: 0 }]
+      for (const name of 'abc') {
+        key.write(name)
+        value.n += 1
+        t.set(key, value)
+      }
+    })
+    expect(await counts.getMany(['a', 'b', 'c'])).toEqual([{ n: 1 }, { n: 2 }, { n: 3 }])
+  }))
+
 test('schemas: the options are changed during an async check: the write keeps the first ones', () =>
   cluster.run(async () => {
     const counts = client.withPrefix('j:', { schema: schemaOf(() => 2) })
