@@ -14,6 +14,8 @@ export type Body =
       readonly method: ControlMethod
       readonly params: unknown
       readonly isOnce?: boolean
+      /** Set if the caller repeats the call while replicas are away, in place of the dispatcher. */
+      readonly failsEarly?: boolean
     }
 
 /** Control calls that carry their consistency level in the parameter `level`. */
@@ -32,6 +34,10 @@ export function statementBytesOf(body: Body): number {
   if (body.type !== MessageType.CALL) return 0
   if (body.method !== 'cql-read' && body.method !== 'cql-write') return 0
   return (body.params as CqlParams).statements.length
+}
+
+export function failsEarly(body: Body): boolean {
+  return body.type === MessageType.CALL && body.failsEarly === true
 }
 
 export function hasLevelParam(body: Body): boolean {

@@ -19,7 +19,7 @@ import type { CallTracing } from '../tracing/call-tracing'
 import { AnswerShape, type WriteReceipt } from './answers'
 import type { Submission } from './dispatcher'
 import { laneId } from './order/key-use'
-import type { Hold } from './order/lane'
+import { CLAIMED, type Hold } from './order/lane'
 
 /** The settings of a keyspace. The default keyspace has no id. */
 export type KeyspaceTerms = Pick<Keyspace, 'replicationFactor'> & Partial<Keyspace>
@@ -138,7 +138,7 @@ export class Caller {
   ): Promise<T> {
     checkNames(options, OptionNames.call)
     return this.submit<T>({
-      body: { type: MessageType.CALL, method, params, isOnce },
+      body: { type: MessageType.CALL, method, params, isOnce, failsEarly: hold === CLAIMED },
       hash,
       level,
       shape: AnswerShape.result,

@@ -15,7 +15,7 @@ import { ConnectionPool, type PoolOwner, type PoolSettings } from '../connection
 import type { DeadlineLimit } from '../connection/fixed-deadline'
 import type { NodeConnection } from '../connection/node-connection'
 import type { PoolNode } from '../connection/pool-node'
-import type { Body } from '../connection/request'
+import { type Body, failsEarly } from '../connection/request'
 import { hybridSince, markRepeat, raiseStamp } from '../connection/stamp-floor'
 import { TurnFlusher } from '../connection/turn-flusher'
 import type { DatacenterRouting, DatacenterSettings } from '../datacenters/datacenter-routing'
@@ -556,7 +556,7 @@ export class Dispatcher implements PoolOwner, OrderOwner {
       operation.forgetRefusalsOnce()
     ) {
       this.wait(operation, 'pause', nowMs + CLOCKS_SETTLE_MS, nowMs)
-    } else if (operation.isShortOfReplicas) {
+    } else if (operation.isShortOfReplicas && !failsEarly(operation.body)) {
       this.awaitReplicas(operation, nowMs)
     } else {
       this.fail(operation, error)

@@ -1,14 +1,25 @@
-import { type Clock, ConcurrencyLimit, type Tuning, tuningOf, within } from '@cassiopeia/env'
+import {
+  type Clock,
+  ConcurrencyLimit,
+  type Random,
+  sleep,
+  type Tuning,
+  tuningOf,
+  within,
+} from '@cassiopeia/env'
 import {
   CassioError,
   errorToWire,
   invariant,
+  isOfKind,
+  isUnanswered,
   KeyMap,
   type StoredValue,
   type TransactionAnswer,
   type TransactionParams,
 } from '@cassiopeia/protocol'
 import type { CallOptions } from '../call-options'
+import { pauseLength } from '../dispatch/retry-policy'
 import type { CallTracing } from '../tracing/call-tracing'
 import { type FoundKey, type Run, runOnce, type TransactionBody } from './draft'
 import { GroupDraft } from './group-draft'
@@ -18,10 +29,13 @@ import { type JobPorts, TransactionJob } from './transaction-job'
 
 export interface TransactionPorts extends JobPorts {
   readonly clock: Pick<Clock, 'monotonicMs'>
+  readonly random: Random
+  readonly inFlightMax: number
   readonly tuning?: Tuning | undefined
   readonly tracing?: CallTracing | undefined
   /** How many nodes are connected. */
   readonly nodeCount: () => number
+  /** @throws CassioError, without waiting for replicas that are away. */
   readonly read: (key: Buffer, options: CallOptions) => Promise<FoundKey>
   /**
    * Commits the writes, provided that no key that was read has changed.
@@ -103,7 +117,11 @@ export class TransactionGroups {
 
   constructor(private readonly ports: TransactionPorts) {
     const readOne = async (key: Buffer, endMs: number) => ports.read(key, this.until(endMs))
-    const nodeCount = () => Math.max(1, ports.nodeCount())
+    // Reads and commits each take at most a third of `inFlightMax`, so that neither is refused.
+    const limitOf = (perNode: number) =>
+      new ConcurrencyLimit(() =>
+        Math.min(perNode * Math.max(1, ports.nodeCount()), Math.ceil(ports.inFlightMax / 3)),
+      )
     const tuning = tuningOf(ports)
     const groupMax = tuning.threshold('client.group-size', GROUP_MAX, 2)
     const readsMax = tuning.threshold('client.transaction-reads', READS_MAX, 4)
@@ -111,11 +129,11 @@ export class TransactionGroups {
     this.order = new GroupScheduler(tuning.uses('client.transaction-groups') ? groupMax : 1)
     this.functionWaitMs = tuning.threshold('client.group-patience-ms', FUNCTION_WAIT_MS, 1)
     this.committingMsMax = tuning.threshold('client.committing-ms', COMMITTING_MS_MAX, 1)
-    const window = new ConcurrencyLimit(() => readsMax * nodeCount())
+    const window = limitOf(readsMax)
     this.reads = tuning.uses('client.shared-reads')
       ? new SharedReads(readOne, window, ports.timers)
       : { find: (key, _name, endMs) => window.run(() => readOne(key, endMs)) }
-    this.commits = new ConcurrencyLimit(() => commitsMax * nodeCount())
+    this.commits = limitOf(commitsMax)
   }
 
   /** @throws what the function throws; CassioError. */
@@ -147,7 +165,31 @@ export class TransactionGroups {
   private async read(job: TransactionJob, key: Buffer, name: string): Promise<FoundKey> {
     if (job.endMs - this.nowMs < 1) throw job.late()
     this.ports.tracing?.carry(key, [job])
-    return job.untilOver(this.reads.find(key, name, job.endMs))
+    return job.untilOver(this.find(key, name, job.endMs))
+  }
+
+  /**
+   * Reads a key. While its replicas are away, the read pauses outside the limit on reads, so that
+   * transactions on other keys go on.
+   */
+  private async find(key: Buffer, name: string, endMs: number): Promise<FoundKey> {
+    const { timers, random } = this.ports
+    let shortage: CassioError | undefined
+    for (let round = 0; ; round += 1) {
+      try {
+        return await this.reads.find(key, name, endMs)
+      } catch (error) {
+        if (!(error instanceof CassioError)) throw error
+        // The shortage says more than the timeout of the last attempt.
+        if (error.code === 'CASSIO_TIMEOUT') throw shortage ?? error
+        const isAway = error.causes.some(({ code }) => isUnanswered(code))
+        if (!isAway || !isOfKind(error.code, 'replicas')) throw error
+        shortage = error
+      }
+      const pauseMs = pauseLength(round, random.unit())
+      if (this.nowMs + pauseMs >= endMs) throw shortage
+      await sleep(timers, pauseMs)
+    }
   }
 
   /** Commits a transaction that has run outside a group, or queues it if it conflicts. */
@@ -210,7 +252,7 @@ export class TransactionGroups {
     const bases = new KeyMap<Promise<FoundKey>>()
     const read = (key: Buffer, name: string): Promise<FoundKey> => {
       this.ports.tracing?.carry(key, jobs)
-      const base = bases.get(name) ?? this.reads.find(key, name, endMs)
+      const base = bases.get(name) ?? this.find(key, name, endMs)
       bases.set(name, base)
       return base
     }

@@ -40,6 +40,7 @@ export class TransactionCalls {
     this.groups ??= this.open()
     const { session } = this.caller
     const dispatcher = () => session.calls.resume(() => session.dispatcher())
+    const maps = () => session.calls.resume(() => session.maps())
     const { clock } = session.ports
     const endMs = clock.monotonicMs() + timeoutMs
     const leftMs = () => Math.max(1, Math.ceil(endMs - clock.monotonicMs()))
@@ -51,7 +52,7 @@ export class TransactionCalls {
         return await this.groups.run((draft) => claims.run(scoped, draft), limitMs, signal)
       } catch (error) {
         if (!scope.usesKeyspaces || !lacksKeyspace(error)) throw error
-        if (!scope.isOutdated) await session.maps().fetchLatest(leftMs(), signal)
+        if (!scope.isOutdated) await maps().fetchLatest(leftMs(), signal)
         if (scope.isOutdated) continue
         scope.checkNames()
         throw error
@@ -63,11 +64,13 @@ export class TransactionCalls {
 
   private open(): TransactionGroups {
     const { session } = this.caller
-    const { clock, timers, tuning } = session.ports
+    const { clock, timers, random, tuning } = session.ports
     return new TransactionGroups({
       clock,
       timers,
+      random,
       tuning,
+      inFlightMax: this.caller.settings.inFlightMax,
       tracing: this.caller.tracing,
       aborts: session.aborts,
       nodeCount: () => session.nodeCount,

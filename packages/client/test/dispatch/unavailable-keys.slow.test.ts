@@ -122,3 +122,32 @@ it('client: a short outage: writes outlast it, also before a read at ONE or in a
   await cluster.run(client.disconnect())
   await cluster.close()
 })
+
+it('client: many transactions read keys without a quorum: others go on, and all outlast the outage', async () => {
+  const node = { partitionBits: 10, antiEntropy: false }
+  const cluster = await startCluster({ simulated: true, seed: chooseSeed(), node })
+  const { contactPoints } = cluster
+  // There are more transactions than `inFlightMax` allows calls.
+  const client = new CassioClient({ contactPoints, ports: cluster.clientPorts(), inFlightMax: 9 })
+  const add = (key: string, timeoutMs: number) =>
+    client.transaction(async (t) => t.set(key, ((await t.get<number>(key)) ?? 0) + 1), {
+      timeoutMs,
+    })
+  await cluster.run(client.connect())
+  await cluster.run(client.keyspaces.create('single', { replicationFactor: 1 }))
+  const single = client.keyspace('single')
+  const lost = Array.from({ length: 100 }, (_, n) => `k${n}`)
+    .filter((key) => single.where(key).replicas[0]!.address === contactPoints[2])
+    .slice(0, 12)
+  cluster.kill(2)
+  await cluster.advance(3_000)
+  const read = (key: string, timeoutMs: number) =>
+    single.transaction((t) => t.get(key), { timeoutMs })
+  const patient = Promise.all(lost.map((key) => read(key, 20_000)))
+  const hasty = read(lost[0]!, 500).catch(({ code }) => code)
+  await cluster.run(Promise.all(lost.map((key) => add(key, 1_000))))
+  expect(await cluster.run(hasty)).toBe('CASSIO_UNAVAILABLE')
+  await cluster.run(Promise.all([cluster.restart(2), patient]))
+  await cluster.run(client.disconnect())
+  await cluster.close()
+})

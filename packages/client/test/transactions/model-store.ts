@@ -43,9 +43,11 @@ export class ModelStore {
   }
 
   client({ ports }: SimProcess): TransactionGroups {
-    const { clock, timers } = ports
+    const { clock, timers, random } = ports
     return new TransactionGroups({
       ...{ clock, timers, aborts: new AbortListeners((end) => end()), nodeCount: () => 1 },
+      random,
+      inFlightMax: 10_000,
       read: (key, options) => this.read(key, options),
       commit: (params, options) => this.commit(params, options),
       backOff: (attempt) => this.simulation.sleep(this.random.unit() * Math.min(2 ** attempt, 128)),

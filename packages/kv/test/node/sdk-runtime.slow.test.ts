@@ -13,6 +13,16 @@ function withClient(body: (client: CassioClient, cluster: SimulatedCluster) => P
   })
 }
 
+test('a transaction in a keyspace waits for connect: disconnect finishes it', () =>
+  withClient(async (client, cluster) => {
+    await client.keyspaces.create('shop')
+    const { contactPoints } = cluster
+    const brief = new CassioClient({ contactPoints, ports: cluster.clientPorts('brief') })
+    const write = () => brief.keyspace('shop').transaction((t) => t.set('k', 1))
+    await Promise.all([brief.connect(), write(), brief.disconnect()])
+    expect(await client.keyspace('shop').get('k')).toBe(1)
+  }))
+
 describe('async context', () => {
   const request = new AsyncLocalStorage<string>()
   afterAll(() => request.disable())
