@@ -119,12 +119,14 @@ export class CredentialSource {
     if (this.answerTimer !== undefined) return
     this.asked += 1
     const number = this.asked
-    this.answerTimer = this.ports.timers.after(ANSWER_MS_MAX, () =>
-      this.fail(
-        number,
-        failureOf(this.options, `no result within ${formatDuration(ANSWER_MS_MAX)}`),
-      ),
-    )
+    this.answerTimer = this.ports.timers.after(ANSWER_MS_MAX, () => {
+      const late = failureOf(this.options, `no result within ${formatDuration(ANSWER_MS_MAX)}`)
+      if (this.hasCredentials) return this.fail(number, late)
+      // Only `connectTimeoutMs` limits the wait for the first credentials.
+      this.answerTimer = undefined
+      this.ask()
+      this.owner.onFailure(late)
+    })
     resolveCredentials(this.options, this.ports).then(
       (credentials) => this.take(number, credentials),
       (error: CassioError) => this.fail(number, error),
