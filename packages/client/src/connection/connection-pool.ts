@@ -130,6 +130,15 @@ export class ConnectionPool implements ConnectionOwner {
     return this.ready.length > 0 && !this.ready.some(isKnown) && !this.members.some(isMember)
   }
 
+  /**
+   * Whether the node had no cluster at its handshake and is no member, while other nodes serve.
+   * It may have founded a cluster of its own since, so it gets only the calls that name it.
+   */
+  isStranger({ connection }: PoolNode): boolean {
+    if (connection?.clusterId !== '' || !connection.nodeId || this.clusterId === '') return false
+    return !this.members.some(({ id }) => id === connection.nodeId) && !this.hasOnlyStrangers
+  }
+
   /** Whether a node of the current datacenter is being dialled for the first time. */
   get isDiallingNear(): boolean {
     return this.nodesInUse.some(
@@ -158,14 +167,18 @@ export class ConnectionPool implements ConnectionOwner {
    * and dials new members.
    */
   setMap({ clusterId, members, epoch }: ClusterMap, locality?: Locality): void {
+    const isFirst = this.epoch === 0
     this.locality = locality
     this.clusterId = clusterId
     this.members = members
     this.epoch = epoch
-    for (const { connection } of this.ready) {
+    for (const node of this.ready) {
+      const { connection } = node
       if (connection === undefined) continue
-      if (this.isOfOtherCluster(connection)) connection.close(otherClusterError())
-      else if (this.hasLeft(connection)) connection.leave(leftError())
+      if (this.isOfOtherCluster(connection)) {
+        if (isFirst) node.unrelatedId = connection.clusterId
+        connection.close(otherClusterError())
+      } else if (this.hasLeft(connection)) connection.leave(leftError())
     }
     for (const node of this.nodes.values()) {
       node.memberId = undefined
@@ -194,7 +207,8 @@ export class ConnectionPool implements ConnectionOwner {
 
   /** Recomputes `near`. Call it when the current datacenter has changed. */
   regroup(): void {
-    const { locality, ready, members } = this
+    const { locality, members } = this
+    const ready = this.ready.filter((node) => !this.isStranger(node))
     this.near = ready
     if (locality === undefined) return
     for (const node of ready) {
@@ -301,7 +315,7 @@ export class ConnectionPool implements ConnectionOwner {
     // On a new connection, the node reports its lag only if it has one.
     this.onLag(connection, 0)
     if (connection === node.successor) {
-      this.succeed(node, connection)
+      this.succeed(node, connection, welcome)
       return
     }
     if (this.ready.some((each) => each.connection?.nodeId === connection.nodeId)) {
@@ -312,7 +326,11 @@ export class ConnectionPool implements ConnectionOwner {
     if (this.isOfOtherCluster(connection)) {
       // A cluster that was founded anew takes the old one's place. But a member's address may also
       // lead to an unrelated cluster, as 127.0.0.1 does if the client comes through a tunnel.
-      if (this.ready.length > 0 || !(node.isContactPoint || node.hasServed)) {
+      if (node.failures === 0 && !node.hasServed && this.ready.length > 0) {
+        node.unrelatedId ??= connection.clusterId
+      }
+      const mayMove = node.isContactPoint || node.hasServed
+      if (this.ready.length > 0 || !mayMove || node.unrelatedId === connection.clusterId) {
         node.hasServed = false
         connection.close(otherClusterError())
         return
@@ -326,10 +344,10 @@ export class ConnectionPool implements ConnectionOwner {
     }
     node.lastError = undefined
     node.isRefusing = false
-    node.hasServed = true
     node.hybrid = connection.hybrid
     node.clock = connection
     this.ready = [...this.ready, node]
+    node.hasServed = !this.isStranger(node)
     this.regroup()
     this.owner.onNodeReady(welcome)
     this.onEvent?.('nodeConnected', this.eventOf(node, connection))
@@ -490,20 +508,31 @@ export class ConnectionPool implements ConnectionOwner {
   }
 
   private removeReady(node: PoolNode): void {
+    const strangers = this.ready.filter((each) => this.isStranger(each))
     this.ready = this.ready.filter((each) => each !== node)
+    // Strangers must not take over. A new handshake shows which cluster they belong to by now.
+    if (this.hasOnlyStrangers) for (const each of strangers) each.connection?.close(leftError())
     this.regroup()
   }
 
   /** Replaces the node's connection by its successor, which has newer credentials. */
-  private succeed(node: PoolNode, successor: NodeConnection): void {
+  private succeed(node: PoolNode, successor: NodeConnection, welcome: Welcome): void {
     const { connection } = node
-    if (!node.isReady || connection!.nodeId !== successor.nodeId) {
+    const { nodeId } = successor
+    const isSame = connection?.nodeId === nodeId
+    // A load balancer may lead to another member each time.
+    const isNewMember = !this.isReached(nodeId) && this.members.some(({ id }) => id === nodeId)
+    if (!node.isReady || !(isSame || isNewMember)) {
       successor.close(this.duplicate)
       return
     }
     node.successor = undefined
     node.connection = successor
     connection!.leave(closedError('the client has logged in anew'))
+    if (isSame) return
+    node.hybrid = successor.hybrid
+    this.regroup()
+    this.owner.onNodeReady(welcome)
   }
 
   /** Tells the source of credentials how a connection has ended. */

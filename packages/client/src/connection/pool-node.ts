@@ -31,6 +31,8 @@ export class PoolNode implements Routable {
   hasHadTls = false
   /** Whether this address has led to the cluster in use, and to no other cluster since. */
   hasServed = false
+  /** The id of the unrelated cluster to which this address has led from the start, if any. */
+  unrelatedId: string | undefined
   redial: Timer | undefined
   readonly delay = new NodeDelay()
 

@@ -1,4 +1,5 @@
 import { CassioError, MessageType } from '@cassiopeia/protocol'
+import type { FakeCluster } from '../fake-node'
 import { clusterMap, nodeId, World } from '../world'
 
 const NAMES = ['n1', 'n2', 'n3', 'n4', 'n5']
@@ -188,6 +189,48 @@ describe('client: routing', () => {
     await world.run(client.set('k', 1))
     expect([world.cluster.cells.size, other.cells.size]).toEqual([1, 0])
   })
+
+  it('client: a wiped node founds a cluster of its own: it gets no writes', async () => {
+    const world = await World.make()
+    const client = await world.connected({ contactPoints: ['n1:9000'] })
+    const other: FakeCluster = { map: undefined, cells: new Map() }
+    world.process('n3').kill()
+    Object.assign((await world.restart('n3')).options, { cluster: other, nodeId: nodeId('n4') })
+    await world.simulation.advance(3_000)
+    other.map = clusterMap(['n4'], 1, 1, 'other')
+    await world.run(client.setMany(keys(30).map((key) => [key, 1])))
+    expect([world.cluster.cells.size, other.cells.size]).toEqual([30, 0])
+    for (const name of ['n1', 'n2']) world.process(name).kill()
+    await world.simulation.advance(500)
+    for (const name of ['n1', 'n2']) await world.restart(name)
+    await world.run(client.set('k', 1))
+    expect([world.cluster.cells.size, other.cells.size]).toEqual([31, 0])
+  })
+
+  it.each([0, 10])(
+    'client: a contact point of another cluster answers %i ms late: an outage does not move it there',
+    async (lateMs) => {
+      const world = await World.make({ nodes: ['n1', 'n2'] })
+      world.cluster.map = clusterMap(['n1'], 1, 1)
+      const other = { map: clusterMap(['n2'], 1, 1, 'other'), cells: new Map() }
+      Object.assign(world.node('n2').options, { cluster: other })
+      const client = world.client({ contactPoints: ['n1:9000', 'n2:9000'] })
+      const connecting = client.connect()
+      world.process('n2').pause()
+      await world.simulation.advance(lateMs)
+      world.process('n2').resume()
+      await world.run(connecting)
+      await world.simulation.advance(100)
+      const { clusterId } = client.clusterMap()
+      const own = clusterId === 'other' ? 'n2' : 'n1'
+      world.process(own).kill()
+      await world.simulation.advance(500)
+      const { cluster } = world.node(own).options
+      Object.assign((await world.restart(own)).options, { cluster })
+      await world.run(client.set('k', 1))
+      expect([client.clusterMap().clusterId, cluster.cells.size]).toEqual([clusterId, 1])
+    },
+  )
 
   it('client: a cluster founded again without the contact point: is used', async () => {
     const world = await World.make()
