@@ -151,7 +151,10 @@ export class SchemaClient {
             const key = encodeBound(given, 'key')
             inTurn(() => plain.del(key))
           },
-          keyspace: (name) => plain.keyspace(name),
+          keyspace: (name) => {
+            const other = plain.keyspace(name)
+            return { ...other, get: (key) => period.track(other.get(key)) }
+          },
         })
         await Promise.all([last, period.seal(this.core.session.ports.timers)])
         return result

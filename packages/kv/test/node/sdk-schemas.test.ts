@@ -265,3 +265,15 @@ describe.each([false, true])('schemas: async %s', (isAsync) => {
       )
     }))
 })
+
+test('schemas: a change follows an unawaited read of a keyspace: nothing is committed', () =>
+  cluster.run(async () => {
+    const counts = client.withPrefix('half:', { schema: schemaOf() })
+    const halfDone = counts.transaction((t) => {
+      t.set('early', { n: 1 })
+      const read = t.keyspace('default').get('other')
+      void read.then(() => t.set('late', { n: 1 }))
+    })
+    await expect(halfDone).rejects.toMatchObject({ code: 'CASSIO_INVALID', applied: 'none' })
+    expect(await counts.getMany(['early', 'late'])).toEqual([undefined, undefined])
+  }))
