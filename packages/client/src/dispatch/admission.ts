@@ -21,6 +21,8 @@ const BATCH_SHARE = 3 / 4
 const STATEMENTS_MAX = 128
 /** A larger statement counts as several. */
 const STATEMENT_BYTES = 32 * 1024
+/** The most commits in flight per node. Large ones are bounded by their bytes instead. */
+const COMMITS_MAX = 96
 
 export interface AdmissionSettings {
   readonly inFlightMax: number
@@ -38,6 +40,9 @@ export class Admission {
   /** A separate limit, so that reads continue while atomic operations wait for a majority. */
   private readonly atomicWindow: ByteWindow<Operation>
   private readonly statementWindow: ByteWindow<Operation>
+  private readonly commitWindow: ByteWindow<Operation>
+  /** The least weight of a commit, if there is one node. */
+  private readonly commitBytes: number
   private readonly operations: Set<Operation> | undefined
   private onIdle: (() => void) | undefined
 
@@ -55,6 +60,9 @@ export class Admission {
     this.statementWindow = new ByteWindow(STATEMENTS_MAX * STATEMENT_BYTES, onAdmitted)
     const atomicMax = tuningOf(ports).threshold('client.atomic-window', ATOMIC_MAX, 2)
     this.atomicWindow = new ByteWindow(atomicMax * ATOMIC_WEIGHT, onAdmitted)
+    this.commitWindow = new ByteWindow(settings.inFlightBytesMax, onAdmitted)
+    const commitsMax = tuningOf(ports).threshold('client.transaction-commits', COMMITS_MAX, 1)
+    this.commitBytes = settings.inFlightBytesMax / commitsMax
   }
 
   /**
@@ -92,7 +100,7 @@ export class Admission {
 
   /**
    * Puts an operation into its window.
-   * @param sharers How many nodes share the load of an atomic operation.
+   * @param sharers How many nodes share the load of an atomic operation or a commit.
    * @returns false when the operation has to wait for `onAdmitted`.
    */
   enter(operation: Operation, sharers: number): boolean {
@@ -123,6 +131,7 @@ export class Admission {
    * then write.
    */
   isCrowded(operation: Operation): boolean {
+    if (operation.window === 'commits') return false
     if (operation.window === 'atomic') return this.atomicWindow.backlog > BACKLOG_MIN
     return this.window.backlog > BACKLOG_MIN && !this.window.first!.isInBurst
   }
@@ -142,6 +151,7 @@ export class Admission {
 
   private windowOf({ window }: Operation): ByteWindow<Operation> {
     if (window === 'atomic') return this.atomicWindow
+    if (window === 'commits') return this.commitWindow
     return window === 'statements' ? this.statementWindow : this.window
   }
 
@@ -149,6 +159,8 @@ export class Admission {
     if (window === 'bytes')
       return body.type === MessageType.GET ? this.window.usualAnswerBytes : bytes
     if (window === 'atomic') return Math.ceil(ATOMIC_WEIGHT / Math.max(1, sharers))
+    if (window === 'commits')
+      return Math.max(bytes, Math.floor(this.commitBytes / Math.max(1, sharers)))
     return window === 'statements' ? Math.max(bytes, STATEMENT_BYTES) : 0
   }
 }

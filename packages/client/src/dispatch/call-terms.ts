@@ -8,6 +8,7 @@ import {
   MessageType,
   requiredReplicas,
   type SerialParams,
+  type TransactionParams,
 } from '@cassiopeia/protocol'
 import type { ClusterView } from '../connection/cluster-view'
 import { type Body, statementBytesOf } from '../connection/request'
@@ -32,11 +33,13 @@ export const ATOMIC_METHODS: ReadonlySet<ControlMethod> = new Set([
 ])
 /** The assumed size of a control call, without its values. */
 const CALL_BYTES = 1024
+/** The assumed size of a transaction's read or write, without its key and value. */
+const ENTRY_BYTES = 96
 /** A larger atomic operation is bounded by its bytes, like a plain write. */
 const ATOMIC_BYTES_MAX = 64 * 1024
 
 /** The windows of `Admission`. */
-export type WindowName = 'bytes' | 'atomic' | 'statements'
+export type WindowName = 'bytes' | 'atomic' | 'statements' | 'commits'
 
 /** See `Operation`. */
 interface Call {
@@ -48,6 +51,14 @@ interface Call {
 /** Roughly how many bytes a request puts on its link. */
 export function bytesOf(body: Body): number {
   if (body.type !== CALL) return body.bytes.length
+  if (body.method === 'transaction') {
+    const { reads, writes } = body.params as TransactionParams
+    const keyBytes = [...reads, ...writes].reduce(
+      (sum, { key }) => sum + key.length + ENTRY_BYTES,
+      0,
+    )
+    return CALL_BYTES + keyBytes + valueBytesOf(body)
+  }
   if (body.method !== 'lease-write') return CALL_BYTES + valueBytesOf(body)
   const { writes } = body.params as LeaseWriteParams
   return writes.reduce((sum, { value }) => sum + (value?.bytes.length ?? 0), CALL_BYTES)
@@ -66,6 +77,7 @@ export function isUpkeep(body: Body): boolean {
 export function windowOf(body: Body, bytes: number): WindowName | undefined {
   if (body.type !== CALL || (body.method === 'serial' && bytes > ATOMIC_BYTES_MAX)) return 'bytes'
   if (ATOMIC_METHODS.has(body.method)) return 'atomic'
+  if (body.method === 'transaction') return 'commits'
   return statementBytesOf(body) > 0 ? 'statements' : undefined
 }
 

@@ -27,7 +27,7 @@ import {
   unroutableError,
   withoutStack,
 } from '../failures'
-import { valueBytesMaxOf, valueBytesOf } from '../keys/values'
+import { describeExcess } from '../keys/values'
 import type { CallTrace } from '../tracing/call-trace'
 import { AbortListeners } from './abort-listeners'
 import { Admission } from './admission'
@@ -268,7 +268,7 @@ export class Dispatcher implements PoolOwner, OrderOwner {
   }
 
   private admit(operation: Operation, nowMs: number): void {
-    const sharers = operation.isSerial ? this.sharers : 1
+    const sharers = operation.isSerial ? this.sharers : this.pool.ready.length
     if (this.admission.enter(operation, sharers)) this.dispatch(operation, nowMs)
     else this.wait(operation, 'window', nowMs + windowWaitMsMax(operation.timeoutMs), nowMs)
   }
@@ -646,13 +646,10 @@ export class Dispatcher implements PoolOwner, OrderOwner {
 
   private send(operation: Operation, node: PoolNode): void {
     const connection = node.connection!
-    const { body } = operation
-    const valueBytes = valueBytesOf(body)
-    const bytesMax = valueBytesMaxOf(body, connection)
-    if (valueBytes > bytesMax) {
-      const limit = `${node.address} takes at most ${bytesMax}`
-      const message = `the value has ${valueBytes} bytes; ${limit}`
-      this.fail(operation, operation.failure('CASSIO_VALUE_TOO_LARGE', message))
+    const excess =
+      operation.bytes > connection.maxValueBytes && describeExcess(operation.body, connection)
+    if (excess) {
+      this.fail(operation, operation.failure('CASSIO_VALUE_TOO_LARGE', excess))
       return
     }
     operation.isHeldBack = false

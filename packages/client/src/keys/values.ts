@@ -8,7 +8,9 @@ import {
   cellKeyLength,
   cellKind,
   cellSize,
+  encodeCall,
   encodeValue,
+  FRAME_OVERHEAD_BYTES,
   givenBytesOf,
   MessageType,
   type SerialParams,
@@ -18,6 +20,7 @@ import {
   ValueKind,
   writeCell,
 } from '@cassiopeia/protocol'
+import type { NodeConnection } from '../connection/node-connection'
 import { type Body, statementBytesOf } from '../connection/request'
 import { StoredValue } from './stored-value'
 
@@ -83,7 +86,7 @@ function buildCell(
 }
 
 /** The node's size limit for this request's value. Redis data types have a higher limit. */
-export function valueBytesMaxOf(
+function valueBytesMaxOf(
   body: Body,
   node: { readonly maxValueBytes: number; readonly dataTypeBytesMax: number },
 ): number {
@@ -110,4 +113,22 @@ export function valueBytesOf(body: Body): number {
   if (body.method !== 'serial') return statementBytesOf(body)
   const { command } = body.params as SerialParams
   return givenBytesOf(command)
+}
+
+/** Says why a request is too large for a node; undefined if it fits. */
+export function describeExcess(
+  body: Body,
+  node: Pick<NodeConnection, 'address' | 'maxValueBytes' | 'dataTypeBytesMax'>,
+): string | undefined {
+  const over = (what: string, bytes: number, max: number) =>
+    bytes > max ? `${what} has ${bytes} bytes; ${node.address} takes at most ${max}` : undefined
+  const excess = over('the value', valueBytesOf(body), valueBytesMaxOf(body, node))
+  if (excess || body.type !== MessageType.CALL || body.method !== 'transaction') return excess
+  // A node closes the connection at a larger frame, which would fail other calls too.
+  const { length } = encodeCall(0, 0, body.method, body.params)
+  return over(
+    'with its keys, the transaction',
+    length,
+    node.dataTypeBytesMax + FRAME_OVERHEAD_BYTES,
+  )
 }

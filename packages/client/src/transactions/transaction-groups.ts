@@ -62,9 +62,8 @@ interface Prepared {
 const LOSSES_MAX = 64
 /** At most this many transactions of a client may wait for conflicting ones. */
 const WAITING_MAX = 100_000
-/** Reads and commits in flight per node. A node accepts 256 calls at a time on one connection. */
+/** Reads in flight per node. A node accepts 256 calls at a time on one connection. */
 const READS_MAX = 128
-const COMMITS_MAX = 96
 /**
  * Transactions that are committed together form a group. A group reads all their keys first, and
  * then runs their functions. It waits at most this long for a key that only one function needs.
@@ -118,22 +117,21 @@ export class TransactionGroups {
   constructor(private readonly ports: TransactionPorts) {
     const readOne = async (key: Buffer, endMs: number) => ports.read(key, this.until(endMs))
     // Reads and commits each take at most a third of `inFlightMax`, so that neither is refused.
-    const limitOf = (perNode: number) =>
-      new ConcurrencyLimit(() =>
-        Math.min(perNode * Math.max(1, ports.nodeCount()), Math.ceil(ports.inFlightMax / 3)),
-      )
+    const callsMax = Math.ceil(ports.inFlightMax / 3)
     const tuning = tuningOf(ports)
     const groupMax = tuning.threshold('client.group-size', GROUP_MAX, 2)
     const readsMax = tuning.threshold('client.transaction-reads', READS_MAX, 4)
-    const commitsMax = tuning.threshold('client.transaction-commits', COMMITS_MAX, 1)
     this.order = new GroupScheduler(tuning.uses('client.transaction-groups') ? groupMax : 1)
     this.functionWaitMs = tuning.threshold('client.group-patience-ms', FUNCTION_WAIT_MS, 1)
     this.committingMsMax = tuning.threshold('client.committing-ms', COMMITTING_MS_MAX, 1)
-    const window = limitOf(readsMax)
+    const window = new ConcurrencyLimit(() =>
+      Math.min(readsMax * Math.max(1, ports.nodeCount()), callsMax),
+    )
     this.reads = tuning.uses('client.shared-reads')
       ? new SharedReads(readOne, window, ports.timers)
       : { find: (key, _name, endMs) => window.run(() => readOne(key, endMs)) }
-    this.commits = limitOf(commitsMax)
+    // `Admission` bounds the commits that are sent, and skips those that wait for replicas.
+    this.commits = new ConcurrencyLimit(callsMax)
   }
 
   /** @throws what the function throws; CassioError. */

@@ -123,6 +123,31 @@ it('client: a short outage: writes outlast it, also before a read at ONE or in a
   await cluster.close()
 })
 
+it('client: many commits lack their replicas: others go on, and all outlast the outage', async () => {
+  const node = { partitionBits: 10, antiEntropy: false }
+  const cluster = await startCluster({ simulated: true, seed: chooseSeed(), node })
+  const { contactPoints } = cluster
+  // At most four commits of 16 KiB are sent at a time.
+  const ports = cluster.clientPorts()
+  const client = new CassioClient({ contactPoints, ports, inFlightBytesMax: 80 * 1024 })
+  await cluster.run(client.connect())
+  await cluster.run(client.keyspaces.create('single', { replicationFactor: 1 }))
+  const single = client.keyspace('single')
+  const lost = Array.from({ length: 100 }, (_, n) => `k${n}`)
+    .filter((key) => single.where(key).replicas[0]!.address === contactPoints[2])
+    .slice(0, 8)
+  cluster.kill(2)
+  await cluster.advance(3_000)
+  const value = Buffer.alloc(16 * 1024)
+  const patient = Promise.all(
+    lost.map((key) => single.transaction((t) => t.set(key, value), { timeoutMs: 20_000 })),
+  )
+  await cluster.run(client.transaction((t) => t.set('healthy', value), { timeoutMs: 1_000 }))
+  await cluster.run(Promise.all([cluster.restart(2), patient]))
+  await cluster.run(client.disconnect())
+  await cluster.close()
+})
+
 it('client: many transactions read keys without a quorum: others go on, and all outlast the outage', async () => {
   const node = { partitionBits: 10, antiEntropy: false }
   const cluster = await startCluster({ simulated: true, seed: chooseSeed(), node })

@@ -23,6 +23,17 @@ test('a transaction in a keyspace waits for connect: disconnect finishes it', ()
     expect(await client.keyspace('shop').get('k')).toBe(1)
   }))
 
+test('a transaction is too large for a frame: it is refused, and other commits go on', () =>
+  withClient(async (client) => {
+    const large = client.transaction((t) => {
+      for (let n = 0; n < 80; n++) t.del(`${n}`.padEnd(60_000))
+    })
+    await Promise.all([
+      expect(large).rejects.toMatchObject({ code: 'CASSIO_VALUE_TOO_LARGE', applied: 'none' }),
+      client.transaction((t) => t.set('small', 1)),
+    ])
+  }))
+
 describe('async context', () => {
   const request = new AsyncLocalStorage<string>()
   afterAll(() => request.disable())
