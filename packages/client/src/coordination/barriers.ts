@@ -1,8 +1,7 @@
 import { asUnknown, type CassioError } from '@cassiopeia/protocol'
 import { encodeKey, type Key } from '../keys/keys'
-import { EMPTY, type LockLine } from './line'
+import type { LockLine } from './line'
 import type { Entrance, LineMembership } from './membership'
-import type { SharedLine } from './shared-line'
 import { EndOfWait } from './waiting'
 
 /** Bounds the memory for failed waits. The entries of older ones end with their `ttlMs`. */
@@ -31,7 +30,7 @@ export class Barriers {
         return { kind: 'shared', seats: 0 }
       },
       isAdmitted: hasPassed,
-      step: (line) => endRound(line, parties),
+      step: (line) => line.edit({ pass: parties }).then(() => line.readIfUnsure()),
     }
     try {
       await member.enter(entrance)
@@ -59,14 +58,4 @@ export class Barriers {
 function unsureError(): CassioError {
   const message = 'a round has ended while the arrival had no answer, and may have counted it'
   return new EndOfWait('CASSIO_TIMEOUT', message, { applied: 'unknown', isFinal: true })
-}
-
-async function endRound(line: SharedLine, parties: number): Promise<void> {
-  await line.change((now): LockLine | undefined => {
-    // The entries of a lock on the same key do not count, and must stay.
-    const { round = 0, entries } = now ?? EMPTY
-    const passing = new Set(entries.filter(({ seats }) => seats === 0).slice(0, parties))
-    if (passing.size < parties) return now
-    return { round: round + 1, entries: entries.filter((each) => !passing.has(each)) }
-  })
 }

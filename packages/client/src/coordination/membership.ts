@@ -1,5 +1,5 @@
 import { bindContext, type Timer } from '@cassiopeia/env'
-import { type CassioError, editLine, formatDuration, updateLineEntry } from '@cassiopeia/protocol'
+import { type CassioError, formatDuration, updateLineEntry } from '@cassiopeia/protocol'
 import type { AtomicCalls } from '../atomic/atomic-calls'
 import { fenceOf } from '../atomic/conditions'
 import { checkCallback, checkNames } from '../call-options'
@@ -70,7 +70,7 @@ export interface LinePorts extends WaitPorts {
 
 /** The fields that a program chooses for its entry in a line, which is a lock's queue. */
 export type OwnFields = Pick<LockLineEntry, 'kind' | 'data' | 'seats'>
-/** The entry's fields, or a function that derives them from the line. */
+/** The entry's fields, or at a barrier a function that is told the line whose round it joins. */
 type Own = OwnFields | ((line: LockLine) => OwnFields)
 
 /** How a member joins its line, and when it has waited enough. */
@@ -336,14 +336,17 @@ export class LineMembership implements Held, Holding {
     this.fence = 0n
     this.isJoining = true
     try {
-      const stamp =
-        typeof own === 'function'
-          ? (await line.change((now) => editLine(now, joining(own(now ?? EMPTY))))).stamp
-          : await this.ports.joins.run(encodeKey(this.key), () => {
-              this.wait.check()
-              beganMs = this.nowMs
-              return line.edit(joining(own))
-            })
+      const stamp = await this.ports.joins.run(encodeKey(this.key), async () => {
+        for (;;) {
+          this.wait.check()
+          beganMs = this.nowMs
+          if (typeof own !== 'function') return line.edit(joining(own))
+          await line.readIfUnsure()
+          const now = line.latest ?? EMPTY
+          const arrived = await line.edit({ arrive: joining(own(now)).join, round: now.round ?? 0 })
+          if (arrived !== undefined) return arrived
+        }
+      })
       this.fence = fenceOf(stamp!)
       this.isJoinUnsure = false
     } catch (error) {

@@ -15,8 +15,8 @@ import { isLine, keptForMs, type LockLine } from './line'
 import { SharedValue } from './shared-value'
 
 /**
- * A line is a lock's queue of holders and waiters (its members). Each member edits only its own
- * entry, and a node applies the edit. So edits never conflict, and take effect in arrival order.
+ * A line is a lock's queue of holders and waiters (its members). Members send edits, and a node
+ * applies them. So edits never conflict, and take effect in arrival order.
  */
 export class SharedLine extends SharedValue<LockLine> {
   private lacksLineCommand = false
@@ -41,13 +41,14 @@ export class SharedLine extends SharedValue<LockLine> {
   }
 
   /**
-   * Applies a member's join, heartbeat or leave. Each is safe to repeat. `latest` (the cached line)
-   * may be out of date afterwards, but includes a new entry after `readIfUnsure`.
-   * @returns the stamp of the change; undefined if the line has no such entry.
+   * Applies an edit. `latest` (the cached line) may be out of date afterwards, but includes any
+   * edit other than a heartbeat or a leave after `readIfUnsure`.
+   * @returns the stamp of the change; undefined if the edit changes nothing.
    * @throws CassioError as `change` does.
    */
   async edit(edit: LineEdit): Promise<string | undefined> {
     const command = { do: 'line', edit: encodeValue(edit).bytes } as const
+    const isUpkeep = 'beat' in edit || 'leave' in edit
     if (!this.lacksLineCommand) {
       if (!this.isUnsure && editLine(this.latest, edit) === this.latest) return undefined
       let answer: SerialAnswer | undefined
@@ -57,13 +58,16 @@ export class SharedLine extends SharedValue<LockLine> {
           return conditionalReceipt(answer)
         } catch (error) {
           this.lacksLineCommand = isUnknownToNode(error)
-          if (!this.lacksLineCommand || (error as CassioError).applied !== 'none') throw error
+          // An earlier node may know the command, but not this edit.
+          const { code, applied } = error as CassioError
+          const isNew = !(isUpkeep || 'join' in edit) && code === 'CASSIO_INVALID'
+          if (!(this.lacksLineCommand || isNew) || applied !== 'none') throw error
           return { applied: false, stamp: '' }
         }
       })
       if (applied) {
         if (answer?.isAlone === true) this.see({ value: editLine(undefined, edit)!, stamp })
-        else if ('join' in edit) this.isUnsure = true
+        else if (!isUpkeep) this.isUnsure = true
         return stamp
       }
       if (answer !== undefined) this.see(current as Entry<LockLine> | undefined)

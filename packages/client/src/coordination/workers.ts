@@ -3,9 +3,10 @@ import { checkNames } from '../call-options'
 import { notify } from '../events'
 import type { Key } from '../keys/keys'
 import type { CoordinationClient } from './coordination-client'
-import { isLine, keptForMs, type LockLine, updateLineEntry } from './line'
+import { isLine, type LockLine } from './line'
 import { type Held, type HoldOptions, LineMembership, type LinePorts } from './membership'
-import { checkOwnValue, SharedValue } from './shared-value'
+import { SharedLine } from './shared-line'
+import { checkOwnValue } from './shared-value'
 import { WAIT_NAMES, Wait, type WaitOptions } from './waiting'
 
 /** One of several programs that do the same work. */
@@ -70,7 +71,7 @@ export class Workers {
    */
   async drain({ onLeft, ...options }: DrainOptions = {}): Promise<number> {
     checkNames(options, WAIT_NAMES)
-    const line = new SharedValue<LockLine>(this.client, this.key, keptForMs, isLine)
+    const line = new SharedLine(this.client, this.key, this.ports.atomic, 'drain')
     const entries = await new Wait(this.ports, options).for(
       async () => (await line.read())?.entries ?? [],
     )
@@ -79,8 +80,7 @@ export class Workers {
     for (const { id, data } of entries) {
       let isAsked = false
       const askAndPoll = async (): Promise<true | undefined> => {
-        if (!isAsked)
-          await line.change((now) => now && updateLineEntry(now, id, { isLeaving: true }))
+        if (!isAsked) await line.edit({ ask: id })
         isAsked = true
         // Also removes a worker that died instead of leaving.
         await observer.refresh()

@@ -2,6 +2,7 @@ import type { CassioClient, Held } from '@cassiopeia/client'
 import { CassioError } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '@cassiopeia/server'
 import { byTier } from '../../../../test/tiers'
+import { SharedLine } from '../../../client/src/coordination/shared-line'
 import { connectClient, failure, withCluster } from './support'
 
 const NAMES = ['a', 'b', 'c', 'd']
@@ -264,10 +265,12 @@ describe('coordination', () => {
       const other = two!.coordination.barrier('barrier', 2)
       await cluster.advance(500)
       const end = new AbortController()
-      const set = one!.set.bind(one)
-      jest.spyOn(one!, 'set').mockImplementation(async (...call) => {
-        const receipt = await set(...call)
-        if (!receipt.applied) return receipt
+      const { edit } = SharedLine.prototype
+      const edits = jest.spyOn(SharedLine.prototype, 'edit')
+      edits.mockImplementation(async function (this: SharedLine, given) {
+        const stamp = await edit.call(this, given)
+        if (!('arrive' in given)) return stamp
+        edits.mockRestore()
         await other
         end.abort()
         throw new CassioError('CASSIO_TIMEOUT', 'the answer is lost', { applied: 'unknown' })

@@ -1,11 +1,11 @@
 /** Crowds and dead members in the lines of locks. */
 import type { CassioClient, Held } from '@cassiopeia/client'
-import { decodeValue, editLine, type LockLine, ValueKind } from '@cassiopeia/protocol'
+import { CassioError, decodeValue, editLine, type LockLine, ValueKind } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '@cassiopeia/server'
 import { byTier } from '../../../../test/tiers'
 import { SharedLine } from '../../../client/src/coordination/shared-line'
 import { LineEdits } from '../../src/services/keys/line-edits'
-import { withPrograms } from './sdk-programs'
+import { type Programs, withPrograms } from './sdk-programs'
 import { connectClient, failure, withCluster } from './support'
 
 afterEach(() => jest.restoreAllMocks())
@@ -203,4 +203,51 @@ test('lock: its key is deleted or overwritten: the reason of the loss says so', 
     await sleep(1_100)
     expect(held[0]!.signal.reason.message).toMatch(/its key was deleted/)
     expect(held[1]!.signal.reason.message).toMatch(/used for something else/)
+  }))
+
+/** Eight members of `two` send heartbeats far more often than `one` gets an answer. */
+async function besideHeartbeats({ cluster, sleep }: Programs, join: () => unknown): Promise<void> {
+  const link = { latencyMinMs: 200, latencyMaxMs: 200 }
+  cluster.simulation.setLink(link, 'one', cluster.machine(0))
+  for (let i = 0; i < 8; i += 1) {
+    join()
+    await sleep(40)
+  }
+}
+
+test('barrier: a distant party arrives beside the heartbeats of the others: all pass', () =>
+  withPrograms(async (programs) => {
+    const arrive = ({ coordination }: CassioClient, ttlMs: number) =>
+      coordination.barrier('barrier', 9, { ttlMs, waitMs: 5_000 })
+    const waits: Promise<void>[] = []
+    await besideHeartbeats(programs, () => waits.push(arrive(programs.two, 1_000)))
+    await Promise.all([...waits, arrive(programs.one, 30_000)])
+  }))
+
+test('workers: a distant program drains them beside their heartbeats: all leave', () =>
+  withPrograms(async (programs) => {
+    await besideHeartbeats(programs, async () => {
+      const worker = await programs.two.coordination.workers('workers').join(0, { ttlMs: 1_000 })
+      await worker.asked
+      await worker.release()
+    })
+    expect(await programs.one.coordination.workers('workers').drain({ waitMs: 3_000 })).toBe(8)
+  }))
+
+test('barrier and workers: a node knows only joins, heartbeats and leaves: both work', () =>
+  withPrograms(async ({ one, two }) => {
+    const { carryOut } = LineEdits.prototype
+    jest.spyOn(LineEdits.prototype, 'carryOut').mockImplementation(async function (
+      this: LineEdits,
+      ...call
+    ) {
+      const { join, beat, leave } = Object(decodeValue(ValueKind.messagePack, call[1]))
+      if (join ?? beat ?? leave) return carryOut.apply(this, call)
+      throw new CassioError('CASSIO_INVALID', "the change of a lock's line is malformed")
+    })
+    for (let round = 0; round < 2; round += 1)
+      await Promise.all([one, two].map(({ coordination }) => coordination.barrier('barrier', 2)))
+    const worker = await two.coordination.workers('workers').join()
+    void worker.asked.then(() => worker.release())
+    expect(await one.coordination.workers('workers').drain()).toBe(1)
   }))

@@ -135,13 +135,20 @@ export function keptForMs({ entries }: LockLine): number {
 }
 
 /**
- * A member's change of its own entry, which is applied to whatever the line is by then. `beat` and
- * `leave` hold the entry's id.
+ * A change that is applied to whatever the line is by then, so it cannot lose to the heartbeats of
+ * other members. `beat`, `leave` and `ask` hold an entry's id. Nodes before 0.7.0 know only the
+ * first three.
  */
 export type LineEdit =
   | { readonly join: LockLineEntry }
   | { readonly beat: string }
   | { readonly leave: string }
+  /** Asks a worker to leave. */
+  | { readonly ask: string }
+  /** Joins a barrier, unless its round is another by now. */
+  | { readonly arrive: LockLineEntry; readonly round: number }
+  /** Ends a barrier's round if this many parties have arrived. */
+  | { readonly pass: number }
 
 /** Returns the new line: `line` itself if unchanged, undefined if the key can be deleted. */
 export function editLine(line: LockLine | undefined, edit: LineEdit): LockLine | undefined {
@@ -151,8 +158,20 @@ export function editLine(line: LockLine | undefined, edit: LineEdit): LockLine |
     return { ...line, entries: [...others, edit.join] }
   }
   if ('leave' in edit) return line && filterLine(line, ({ id }) => id !== edit.leave)
+  if ('ask' in edit) return line && updateLineEntry(line, edit.ask, { isLeaving: true })
+  if ('arrive' in edit)
+    return (line?.round ?? 0) === edit.round ? editLine(line, { join: edit.arrive }) : line
+  if ('pass' in edit) return line && endRound(line, edit.pass)
   const own = line?.entries.find(({ id }) => id === edit.beat)
   return own === undefined ? line : updateLineEntry(line!, own.id, { beat: own.beat + 1 })
+}
+
+function endRound(line: LockLine, parties: number): LockLine {
+  // The entries of a lock on the same key do not count, and must stay.
+  const { round = 0, entries } = line
+  const passing = new Set(entries.filter(({ seats }) => seats === 0).slice(0, parties))
+  if (passing.size < parties) return line
+  return { round: round + 1, entries: entries.filter((each) => !passing.has(each)) }
 }
 
 /** The edits `beat` (a heartbeat) and `leave` have only an id, so they never exceed this size. */

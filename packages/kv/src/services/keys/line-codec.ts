@@ -50,10 +50,13 @@ export class LineCodec {
 
 /** @throws CassioError CASSIO_INVALID. */
 export function parseEdit(encoded: Buffer): LineEdit {
-  const { join, beat, leave } = decoded(ValueKind.messagePack, encoded)
+  const { join, beat, leave, ask, arrive, round, pass } = decoded(ValueKind.messagePack, encoded)
   if (isEntry(join)) return { join }
   if (typeof beat === 'string') return { beat }
   if (typeof leave === 'string') return { leave }
+  if (typeof ask === 'string') return { ask }
+  if (isEntry(arrive) && typeof round === 'number') return { arrive, round }
+  if (typeof pass === 'number' && pass >= 1) return { pass }
   throw new CassioError('CASSIO_INVALID', "the change of a lock's line is malformed")
 }
 

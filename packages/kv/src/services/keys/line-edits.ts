@@ -95,7 +95,12 @@ export class LineEdits {
     if (!('join' in edit)) {
       // A second heartbeat does no harm. So it takes no space in the key's record of operations.
       const options = 'beat' in edit ? { mayRepeat: true, isRepeat } : { tokens, isRepeat }
-      return this.run(key, (line) => ({ line: editLine(line, edit) }), deadlineMs, options)
+      const change: Change = (line, round) => {
+        const edited = editLine(line, edit)
+        if ('arrive' in edit && edited !== line) this.makeRoom(key, edited!, encoded.length, round)
+        return { line: edited }
+      }
+      return this.run(key, change, deadlineMs, options)
     }
     // A retry finds its entry in the line, even if a crowd has pushed its token out of the record.
     const join = (turn: Turn, untilMs: number) =>
@@ -131,14 +136,17 @@ export class LineEdits {
       round.fence = wanted > lowest ? wanted : lowest
       const { seen: _, ...entry } = { ...given, fence: round.fence }
       const joined = { ...line, entries: [...(line?.entries ?? []), entry] }
-      round.bytes += givenBytes + ENTRY_GROWTH_BYTES
-      // Only joins are refused, so that the members of a full line can still renew and leave.
-      if (round.bytes > this.parts.valueBytesMax()) {
-        const { kind, bytes } = encodeValue(withoutOverdue(joined, this.wallMs))
-        checkSizes(key, bytes, kind, this.parts.valueBytesMax())
-      }
+      this.makeRoom(key, joined, givenBytes, round)
       return { line: joined, answer: answerWith(round.fence) }
     }
+  }
+
+  /** Only new entries are refused, so that the members of a full line can still renew and leave. */
+  private makeRoom(key: Buffer, joined: LockLine, givenBytes: number, round: Round): void {
+    round.bytes += givenBytes + ENTRY_GROWTH_BYTES
+    if (round.bytes <= this.parts.valueBytesMax()) return
+    const { kind, bytes } = encodeValue(withoutOverdue(joined, this.wallMs))
+    checkSizes(key, bytes, kind, this.parts.valueBytesMax())
   }
 
   private async run(key: Buffer, change: Change, deadlineMs: number, options: OperationOptions) {
