@@ -52,6 +52,8 @@ export class RetakingLease implements Lease {
   private leftKeys: string[] | undefined
   /** Why the last attempt has failed. */
   private problem: CassioError | undefined
+  /** The session that the latest attempt has started, or will start. Undefined if it fails. */
+  private taking: Promise<HeldLease | undefined> | undefined
   private rewriting: Promise<unknown> | undefined
   private isRepairing = false
   private isOver = false
@@ -90,8 +92,10 @@ export class RetakingLease implements Lease {
     this.stop()
     this.owner.onOver()
     const { rewriting } = this
-    // Wait for the rewrite: a release deletes only the keys that its session has written.
-    if (rewriting === undefined) await this.session.release()
+    // A take in flight may replace the session. The keys then go with the new session.
+    const releaseNext = () => this.taking?.then((next) => next?.release())
+    // Wait for the rewrite: an older node deletes only the keys that this session has written.
+    if (rewriting === undefined) await Promise.all([this.session.release(), releaseNext()])
     else await this.owner.calls.finish(() => rewriting.then(() => this.session.release()))
   }
 
@@ -199,7 +203,9 @@ export class RetakingLease implements Lease {
   }
 
   private async retake(): Promise<void> {
-    const session = await this.owner.retake(this.session)
+    const taking = this.owner.retake(this.session)
+    this.taking = taking.catch(() => undefined)
+    const session = await taking
     if (this.isOver) await session.release()
     else this.adopt(session)
   }

@@ -308,7 +308,13 @@ export class LeaseCalls {
     const isOver = () => node.isStopping || store.nowMs() >= deadlineMs
     // If this fails, a keeper still notices once the session has been silent for its time to live.
     store.notify(deadlineMs).catch(() => {})
-    await this.shared.sweeper.sweep(session, isOver).catch((error: unknown) => {
+    const { sweeper } = this.shared
+    // A holder that has just retaken its lease still has keys under its earlier sessions.
+    const earlier = record.filter(
+      (each) => each.fence < fence && holderOf(each) === holderOf(session),
+    )
+    const passes = earlier.map((each) => sweeper.resume(each, isOver))
+    await Promise.all([sweeper.sweep(session, isOver), ...passes]).catch((error: unknown) => {
       throw asUnknown(error)
     })
     if (!isOver()) return keysOfSession(session).slice(0, RETURNED_KEYS_MAX)

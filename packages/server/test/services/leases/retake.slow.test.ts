@@ -82,6 +82,21 @@ describe('a lease with retake', () => {
       expect(events.at(-1)).toEqual([])
     }))
 
+  test('retake: released while the name is being taken again: the keys are gone', () =>
+    withHolder(async ({ cluster, other, lease, values }) => {
+      const { fence } = lease
+      cluster.kill(0)
+      await cluster.advance(2 * TTL_MS)
+      cluster.simulation.setDistance('web', 'node-0', 50)
+      await cluster.run(async () => {
+        await cluster.restart(0)
+        while ((await other.leases())[0]!.fence === fence) await cluster.simulation.sleep(5)
+        expect(lease.fence).toBe(fence)
+        await lease.release()
+      })
+      expect(await values()).toEqual({})
+    }))
+
   test('retake: others have changed keys atomically: the changes outlast an outage', () =>
     withHolder(async ({ cluster, other, lease, events, values }) => {
       await cluster.run(async () => {
