@@ -13,7 +13,7 @@
  * The text is the node's cursor, '=', and the description. Base64 ends at '=', so nodes ignore the
  * description when an earlier SDK or an HTTP request passes it on.
  */
-import { type StampText, sha256Of } from '@cassiopeia/protocol'
+import { type StampText, sha256Of, stampTextMs } from '@cassiopeia/protocol'
 
 /** Each key adds 34 characters to a cursor. */
 const KEYS_MAX = 8
@@ -51,6 +51,16 @@ export class EventCursors {
       this.fromStamps.set(entry.slice(0, HASH_LENGTH), stamp)
       this.entries.push(entry)
     }
+  }
+
+  /**
+   * Forgets the first cursor's stamps if one lies ahead of the cluster's clock. Call it at a gap:
+   * the cursor may come from another cluster, and its stamps would hide new changes of their keys.
+   */
+  forgetIfAhead(wallMs: number): void {
+    if ([...this.fromStamps.values()].every((stamp) => stampTextMs(stamp) <= wallMs)) return
+    this.fromStamps.clear()
+    this.entries = []
   }
 
   /**

@@ -75,6 +75,7 @@ export abstract class WatchIterator<Event> implements AsyncIterableIterator<Even
       from,
       timeoutMs,
       waitMs: WAIT_MS,
+      failoverMs: Math.min(timeoutMs, WAIT_MS),
       awaitsLogin: true,
       onLoginEnded: bindContext(onProblem),
     }

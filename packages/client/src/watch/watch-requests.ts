@@ -29,6 +29,8 @@ export interface WatchSettings {
   readonly timeoutMs: number
   /** A node answers after this time even when nothing has changed. */
   readonly waitMs: number
+  /** The least time to find another node. An idle poll may have used up all of `timeoutMs`. */
+  readonly failoverMs?: number
   /** Whether to prefer nodes that say how far the watch is behind. Older releases do not say it. */
   readonly needsFreshness?: boolean
   /** See `WatchParams`. */
@@ -121,7 +123,8 @@ export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
     const { timeoutMs, awaitsLogin, onLoginEnded } = this.terms
     const isOfTable = 'table' in this.terms.filter
     let untilMs = clock.monotonicMs() + timeoutMs
-    for (let isReported = false; ; ) {
+    let failoverMs = this.hasBegun ? (this.terms.failoverMs ?? 0) : 0
+    for (let isReported = false; ; failoverMs = 0) {
       let failure: unknown
       try {
         if (this.hasLeftDatacenter || this.isOnSlowNode) this.leaveNode()
@@ -161,6 +164,7 @@ export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
       // A rate limit is an answer, not silence, so it does not end a watch that has begun.
       const isLimited = (failure as CassioError).userLimit === 'requestsPerSecond'
       if (isLimited && this.hasBegun) untilMs = clock.monotonicMs() + timeoutMs
+      untilMs = Math.max(untilMs, clock.monotonicMs() + failoverMs)
       if (isFinal || clock.monotonicMs() >= untilMs) throw failure
       await pause(session.waitPorts, PAUSE_MS, signal)
     }

@@ -155,8 +155,9 @@ export class Watch<T = unknown, K = string> extends WatchIterator<ReceivedWatchE
   }
 
   /** @internal */
-  protected take({ place: cursor, gap, cells, marks }: WatchAnswer): void {
+  protected take({ place: cursor, gap, cells, marks, wallMs }: WatchAnswer): void {
     if (gap !== undefined) {
+      if (wallMs !== undefined) this.cursors.forgetIfAhead(wallMs)
       const place = cells.length > 0 ? (this.cursors.ofNode ?? cursor) : cursor
       this.events.push({ type: 'gap', reason: gap, cursor: place, place })
     }

@@ -484,7 +484,14 @@ export class Feed {
     this.next = this.cursors()
     if (!this.isResumed) this.reporter.cursor = this.next
     this.votes.checkpoint()
-    this.settleStart.resolve()
+    if (!this.isResumed) {
+      this.settleStart.resolve()
+      return
+    }
+    // A gap in the first answer needs a new cursor, or a watch that continues from it gets the same
+    // gap again. `Reporter` passes the cursor on in microtasks.
+    this.settle()
+    this.ports.timers.soon(this.settleStart.resolve)
   }
 
   /**

@@ -5,8 +5,9 @@ import { connectClient, withCluster } from '../../node/support'
 function withClient(
   nodes: number,
   body: (client: CassioClient, cluster: SimulatedCluster) => Promise<void>,
+  seed = 1,
 ) {
-  return withCluster({ nodes, node: { partitionBits: 10 } }, async (cluster) => {
+  return withCluster({ nodes, seed, node: { partitionBits: 10 } }, async (cluster) => {
     const client = await connectClient(cluster, { inFlightMax: 200 })
     await cluster.run(() => body(client, cluster))
   })
@@ -113,4 +114,51 @@ test('watch: an answer needs longer on its link than a poll may take: it still a
     await cluster.simulation.sleep(200)
     cluster.simulation.setLink({ bytesPerMs: 60 }, 'node-0', 'client')
     for (let i = 0; i < 12; i++) expect((await watch.next()).value?.type).toBe('set')
+  }))
+
+async function cursorOfSet(client: CassioClient): Promise<string> {
+  const watch = client.watch()
+  await watch.started
+  await client.set('key', 'old')
+  const { cursor } = (await watch.next()).value!
+  await watch.return()
+  return cursor
+}
+
+test('watch: from the cursor of a cluster whose clock was ahead: new changes follow the gap', async () => {
+  let from = ''
+  const inOtherCluster = async (client: CassioClient, cluster: SimulatedCluster) => {
+    await cluster.simulation.sleep(10_000)
+    from = await cursorOfSet(client)
+  }
+  await withClient(1, inOtherCluster, 2)
+  await withClient(1, async (client) => {
+    const watch = client.watch({ from })
+    expect((await watch.next()).value?.type).toBe('gap')
+    await client.set('key', 'new')
+    await client.set('last', 'last')
+    expect((await watch.next()).value).toMatchObject({ value: 'new' })
+  })
+})
+
+test("watch: from the cursor of an old cursor's gap: the gap does not come again", () =>
+  withClient(1, async (client, cluster) => {
+    const from = await cursorOfSet(client)
+    await cluster.restart(0)
+    const first = client.watch({ from })
+    const gap = (await first.next()).value!
+    await first.return()
+    await client.set('key', 'new')
+    const next = await client.watch({ from: gap.cursor }).next()
+    expect([gap, next.value]).toMatchObject([{ type: 'gap' }, { value: 'new' }])
+  }))
+
+test('watch: idle for longer than its timeoutMs when its node is lost: continues through another', () =>
+  withClient(3, async (client, cluster) => {
+    const watch = client.watch({ timeoutMs: 1_000 })
+    const next = watch.next()
+    await cluster.simulation.sleep(1_500)
+    cluster.kill([0, 1, 2].find((index) => cluster.node(index).watches.size > 0)!)
+    const [event] = await Promise.all([next, client.set('key', 1)])
+    expect(event.value).toMatchObject({ value: 1 })
   }))
