@@ -239,7 +239,7 @@ export class Coordination {
   releaseAll(): Promise<unknown> | undefined {
     const held = [...this.ports().session.holdings].filter((each) => each instanceof LineMembership)
     if (held.length === 0) return undefined
-    const reason = new Error('the client has been disconnected')
+    const reason = new Error('the program has called releaseAll')
     for (const member of held) member.warn(reason)
     return Promise.allSettled(held.map((member) => member.release()))
   }
