@@ -19,8 +19,11 @@ export class Barriers {
     const name = Buffer.from(encodeKey(key))
     let joinedRound: number | undefined
     // If the key has expired or was deleted, its round is 0 again, and the caller joins anew.
-    const hasPassed = ({ round = 0, entries }: LockLine, id: string) =>
-      round > joinedRound! && !entries.some((each) => each.id === id)
+    const hasPassed = ({ round = 0, entries }: LockLine, id: string) => {
+      // An entry that is still there belongs to the present round, whichever it has joined.
+      if (entries.some((each) => each.id === id)) joinedRound = round
+      return round > joinedRound!
+    }
     const entrance: Entrance = {
       prepare: () => this.removeStranded(name),
       own: ({ round = 0 }) => {

@@ -1,5 +1,5 @@
 import { bindContext, type Timer } from '@cassiopeia/env'
-import { type CassioError, formatDuration, updateLineEntry } from '@cassiopeia/protocol'
+import { ANY_ROUND, type CassioError, formatDuration, updateLineEntry } from '@cassiopeia/protocol'
 import type { AtomicCalls } from '../atomic/atomic-calls'
 import { fenceOf } from '../atomic/conditions'
 import { checkCallback, checkNames } from '../call-options'
@@ -337,13 +337,15 @@ export class LineMembership implements Held, Holding {
     this.isJoining = true
     try {
       const stamp = await this.ports.joins.run(encodeKey(this.key), async () => {
-        for (;;) {
+        for (let refusals = 0; ; refusals += 1) {
           this.wait.check()
           beganMs = this.nowMs
           if (typeof own !== 'function') return line.edit(joining(own))
           await line.readIfUnsure()
           const now = line.latest ?? EMPTY
-          const arrived = await line.edit({ arrive: joining(own(now)).join, round: now.round ?? 0 })
+          // The first refusal tells the round. After the second, rounds end faster than answers come.
+          const round = refusals < 2 || this.isJoinUnsure ? (now.round ?? 0) : ANY_ROUND
+          const arrived = await line.edit({ arrive: joining(own(now)).join, round })
           if (arrived !== undefined) return arrived
         }
       })

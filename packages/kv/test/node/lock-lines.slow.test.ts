@@ -251,3 +251,42 @@ test('barrier and workers: a node knows only joins, heartbeats and leaves: both 
     void worker.asked.then(() => worker.release())
     expect(await one.coordination.workers('workers').drain()).toBe(1)
   }))
+
+test('barrier: its only party dies, and is restarted after ttlMs: it does not pass alone', () =>
+  withPrograms(async ({ cluster, two, sleep }) => {
+    const first = await connectClient(cluster, { name: 'first' })
+    void first.coordination.barrier('barrier', 2, { ttlMs: 1_000 }).catch(() => {})
+    await sleep(50)
+    kill(cluster, 'first')
+    await sleep(1_200)
+    const again = two.coordination.barrier('barrier', 2, { waitMs: 50 })
+    await expect(again).rejects.toMatchObject({ code: 'CASSIO_TIMEOUT' })
+  }))
+
+test('barrier: a party is left over from a round, and is paused: it waits for the next', () =>
+  withPrograms(async ({ one, two, sleep, stall }) => {
+    const waits = [1, 2, 3].map(() => one.coordination.barrier('barrier', 2, { ttlMs: 1_000 }))
+    await sleep(100)
+    const stalled = stall(1_500)
+    // The entry of a larger barrier keeps the line alive, and ends no round.
+    await two.coordination.barrier('barrier', 9, { waitMs: 1_300 }).catch(() => {})
+    await stalled
+    await sleep(100)
+    await Promise.all([...waits, two.coordination.barrier('barrier', 2, { waitMs: 500 })])
+  }))
+
+test('barrier: its rounds end faster than a distant party gets answers: it passes too', () =>
+  withPrograms(async ({ cluster, one, two, sleep }) => {
+    const link = { latencyMinMs: 100, latencyMaxMs: 100 }
+    cluster.simulation.setLink(link, 'one', cluster.machine(0))
+    const ending = new AbortController()
+    const { signal } = ending
+    const loops = [1, 2].map(async () => {
+      while (!signal.aborted) {
+        await two.coordination.barrier('barrier', 2, { signal }).catch(() => {})
+        await sleep(30)
+      }
+    })
+    await one.coordination.barrier('barrier', 2, { waitMs: 2_000 }).finally(() => ending.abort())
+    await Promise.all(loops)
+  }))

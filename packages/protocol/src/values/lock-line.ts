@@ -150,6 +150,9 @@ export type LineEdit =
   /** Ends a barrier's round if this many parties have arrived. */
   | { readonly pass: number }
 
+/** As the `round` of an arrival, it joins whichever round is open. */
+export const ANY_ROUND = -1
+
 /** Returns the new line: `line` itself if unchanged, undefined if the key can be deleted. */
 export function editLine(line: LockLine | undefined, edit: LineEdit): LockLine | undefined {
   if ('join' in edit) {
@@ -159,8 +162,10 @@ export function editLine(line: LockLine | undefined, edit: LineEdit): LockLine |
   }
   if ('leave' in edit) return line && filterLine(line, ({ id }) => id !== edit.leave)
   if ('ask' in edit) return line && updateLineEntry(line, edit.ask, { isLeaving: true })
-  if ('arrive' in edit)
-    return (line?.round ?? 0) === edit.round ? editLine(line, { join: edit.arrive }) : line
+  if ('arrive' in edit) {
+    const isOpen = edit.round === ANY_ROUND || edit.round === (line?.round ?? 0)
+    return isOpen ? editLine(line, { join: edit.arrive }) : line
+  }
   if ('pass' in edit) return line && endRound(line, edit.pass)
   const own = line?.entries.find(({ id }) => id === edit.beat)
   return own === undefined ? line : updateLineEntry(line!, own.id, { beat: own.beat + 1 })

@@ -49,7 +49,7 @@ interface Watched {
 /** Removes the entries that `isDead` selects, and reports the line to `LineSweeper.note`. */
 type Sweep = (key: Buffer, isDead: (entry: LockLineEntry) => boolean) => Promise<unknown>
 
-/** Applies rule 2. It holds each line that this node has last seen with several entries. */
+/** Applies rule 2. It holds each line that this node has last seen with a possible waiter. */
 export class LineSweeper {
   private readonly watched = new KeyMap<Watched>()
   private closed = false
@@ -63,7 +63,8 @@ export class LineSweeper {
   note(key: Buffer, line: LockLine | null | undefined): void {
     const name = key.toString('latin1')
     let watched = this.watched.get(name)
-    if (this.closed || !line || line.entries.length < 2) {
+    // A lone party of a barrier waits too. If it dies, the next party must not pass with it.
+    if (this.closed || !line || (line.entries.length < 2 && line.entries[0]?.seats !== 0)) {
       watched?.timer?.cancel()
       this.watched.delete(name)
       return
