@@ -68,8 +68,9 @@ export function controlOver<Client>(
       return caller.call(method, params, ANY_NODE, options, { target })
     },
     callOnce: (method, params, options, address = '') => {
-      const node = session.dispatcher().pool.nodeAt(address)
-      const target = node?.isReady ? node : undefined
+      const { pool } = session.dispatcher()
+      const node = pool.nodeAt(address)
+      const target = node?.isReady && pool.ready.includes(node) ? node : undefined
       return caller.call(method, params, ANY_NODE, options, { target, isOnce: true })
     },
     edit: (method, edit) => new EditSender(caller, method, edit),

@@ -73,15 +73,17 @@ export interface Locality {
  * closes after its last answer.
  */
 export class ConnectionPool implements ConnectionOwner {
-  /** The connected nodes. */
+  /** The connected nodes that may serve this client. Choose among these: see `regroup`. */
   ready: readonly PoolNode[] = []
-  /** The connected nodes in the current datacenter; all connected nodes without a `locality`. */
+  /** The `ready` nodes in the current datacenter; all of them without a `locality`. */
   near: readonly PoolNode[] = []
   locality: Locality | undefined
   /** Receives the events that the application can listen to with `client.on`. */
   onEvent: Listeners['emit'] | undefined
   readonly login: LoginState
   readonly delays = new NodeDelays()
+  /** `ready`, and the strangers, which get only calls that name their address. */
+  private connected: readonly PoolNode[] = []
   private readonly nodes = new Map<string, PoolNode>()
   private readonly nodeOf = new Map<NodeConnection, PoolNode>()
   private members: readonly ClusterMember[] = []
@@ -116,7 +118,7 @@ export class ConnectionPool implements ConnectionOwner {
         onFailure: (error) => this.onEvent?.('credentialsFailed', { error }),
       })
     }
-    const pool = { nodes: () => this.nodesInUse, isConnected: () => this.ready.length > 0 }
+    const pool = { nodes: () => this.nodesInUse, isConnected: () => this.connected.length > 0 }
     this.login = new LoginState(pool, this.source, settings.secret !== undefined)
   }
 
@@ -125,18 +127,7 @@ export class ConnectionPool implements ConnectionOwner {
    * had no cluster at their handshake, and may have founded a different cluster since.
    */
   get hasOnlyStrangers(): boolean {
-    const isKnown = ({ connection }: PoolNode) => connection?.clusterId === this.clusterId
-    const isMember = ({ id }: ClusterMember) => this.isReached(id)
-    return this.ready.length > 0 && !this.ready.some(isKnown) && !this.members.some(isMember)
-  }
-
-  /**
-   * Whether the node had no cluster at its handshake and is no member, while other nodes serve.
-   * It may have founded a cluster of its own since, so it gets only the calls that name it.
-   */
-  isStranger({ connection }: PoolNode): boolean {
-    if (connection?.clusterId !== '' || !connection.nodeId || this.clusterId === '') return false
-    return !this.members.some(({ id }) => id === connection.nodeId) && !this.hasOnlyStrangers
+    return this.ready.length > 0 && !this.ready.some((node) => this.isOwn(node))
   }
 
   /** Whether a node of the current datacenter is being dialled for the first time. */
@@ -172,7 +163,7 @@ export class ConnectionPool implements ConnectionOwner {
     this.clusterId = clusterId
     this.members = members
     this.epoch = epoch
-    for (const node of this.ready) {
+    for (const node of this.connected) {
       const { connection } = node
       if (connection === undefined) continue
       if (this.isOfOtherCluster(connection)) {
@@ -205,10 +196,22 @@ export class ConnectionPool implements ConnectionOwner {
     this.dialWanted()
   }
 
-  /** Recomputes `near`. Call it when the current datacenter has changed. */
+  /**
+   * Recomputes `ready` and `near`. Call it when the current datacenter has changed.
+   *
+   * This alone decides who serves. A stranger, which is not known to belong to our cluster, may have
+   * founded another since its handshake. It serves only in the absence of our own nodes, and only if
+   * our cluster may have been founded anew there.
+   */
   regroup(): void {
-    const { locality, members } = this
-    const ready = this.ready.filter((node) => !this.isStranger(node))
+    const { locality, members, connected } = this
+    const own = connected.filter((node) => this.isOwn(node))
+    for (const node of connected) {
+      if (own.includes(node)) node.isReplaced = false
+      else this.noteStranger(node)
+    }
+    const ready = own.length > 0 ? own : connected.filter((node) => this.mayBeFoundedAnew(node))
+    this.ready = ready
     this.near = ready
     if (locality === undefined) return
     for (const node of ready) {
@@ -217,19 +220,36 @@ export class ConnectionPool implements ConnectionOwner {
     this.near = ready.filter(({ datacenter }) => datacenter === locality.current)
   }
 
-  /** The pool's node that is connected to this member, or else the one at the member's address. */
+  private isOwn({ connection }: PoolNode): boolean {
+    if (this.clusterId === '' || connection?.clusterId === this.clusterId) return true
+    return this.members.some(({ id }) => id === connection?.nodeId)
+  }
+
+  /** Call it when the address leads to a node that is not of our cluster. */
+  private noteStranger(node: PoolNode): void {
+    if (node.memberId === undefined && node.lanes === undefined) return
+    const nowMs = this.ports.clock.monotonicMs()
+    node.isReplaced ||= this.ready.some((each) => this.isOwn(each) && each.isResponsive(nowMs))
+  }
+
+  /** A wiped node beside our running cluster does not succeed it, unless most nodes were wiped. */
+  private mayBeFoundedAnew(node: PoolNode): boolean {
+    const replaced = this.members.filter(({ address }) => this.nodes.get(address)?.isReplaced)
+    return !node.isReplaced || replaced.length > this.members.length / 2
+  }
+
+  /** The node that is connected to this member, or else the one at its address if no stranger. */
   nodeOfMember(member: ClusterMember): PoolNode | undefined {
-    return (
-      this.ready.find((node) => node.connection?.nodeId === member.id) ??
-      this.nodes.get(member.address)
-    )
+    const reached = this.ready.find((node) => node.connection?.nodeId === member.id)
+    const node = reached ?? this.nodes.get(member.address)
+    return node?.isReady && !this.ready.includes(node) ? undefined : node
   }
 
   /** If the address names a machine with lanes, returns its first connected lane. */
   nodeAt(address: string): PoolNode | undefined {
     const node = this.nodes.get(address)
     const member = this.members.find((each) => each.address === address)
-    if (member !== undefined) return this.nodeOfMember(member)
+    if (member !== undefined) return this.nodeOfMember(member) ?? node
     const lanes = node?.lanes?.map((lane) => this.reachedAs(lane)) ?? []
     return lanes.find(({ isReady }) => isReady) ?? lanes[0] ?? node
   }
@@ -318,7 +338,7 @@ export class ConnectionPool implements ConnectionOwner {
       this.succeed(node, connection, welcome)
       return
     }
-    if (this.ready.some((each) => each.connection?.nodeId === connection.nodeId)) {
+    if (this.connected.some((each) => each.connection?.nodeId === connection.nodeId)) {
       // Two addresses lead to the same node. One connection is enough.
       connection.close(this.duplicate)
       return
@@ -329,7 +349,8 @@ export class ConnectionPool implements ConnectionOwner {
       if (node.failures === 0 && !node.hasServed && this.ready.length > 0) {
         node.unrelatedId ??= connection.clusterId
       }
-      const mayMove = node.isContactPoint || node.hasServed
+      this.noteStranger(node)
+      const mayMove = (node.isContactPoint || node.hasServed) && this.mayBeFoundedAnew(node)
       if (this.ready.length > 0 || !mayMove || node.unrelatedId === connection.clusterId) {
         node.hasServed = false
         connection.close(otherClusterError())
@@ -346,9 +367,9 @@ export class ConnectionPool implements ConnectionOwner {
     node.isRefusing = false
     node.hybrid = connection.hybrid
     node.clock = connection
-    this.ready = [...this.ready, node]
-    node.hasServed = !this.isStranger(node)
+    this.connected = [...this.connected, node]
     this.regroup()
+    node.hasServed = this.ready.includes(node)
     this.owner.onNodeReady(welcome)
     this.onEvent?.('nodeConnected', this.eventOf(node, connection))
   }
@@ -495,7 +516,7 @@ export class ConnectionPool implements ConnectionOwner {
     // During the handshake, a protocol error means that the port belongs to another program.
     const isIncurable = refusesConnection(error.code) || error.code === 'CASSIO_PROTOCOL'
     node.isRefusing = isLoggedOut || (connection.nodeId === '' && isIncurable)
-    const wasReady = this.ready.includes(node)
+    const wasReady = this.connected.includes(node)
     // If the user has too many connections, let calls fail instead of waiting for the next dial.
     if (error.userLimit === 'connections') node.isRefusing = true
     if (wasReady) this.removeReady(node)
@@ -508,11 +529,11 @@ export class ConnectionPool implements ConnectionOwner {
   }
 
   private removeReady(node: PoolNode): void {
-    const strangers = this.ready.filter((each) => this.isStranger(each))
-    this.ready = this.ready.filter((each) => each !== node)
-    // Strangers must not take over. A new handshake shows which cluster they belong to by now.
-    if (this.hasOnlyStrangers) for (const each of strangers) each.connection?.close(leftError())
+    const strangers = this.connected.filter((each) => !this.ready.includes(each))
+    this.connected = this.connected.filter((each) => each !== node)
     this.regroup()
+    // Before a stranger takes over, a new handshake must show which cluster it belongs to by now.
+    for (const each of strangers) if (this.ready.includes(each)) each.connection?.close(leftError())
   }
 
   /** Replaces the node's connection by its successor, which has newer credentials. */
@@ -540,7 +561,7 @@ export class ConnectionPool implements ConnectionOwner {
     const { source } = this
     if (source === undefined || !this.isOpen || source.isOutdated(security)) return
     if (error.code === 'CASSIO_UNAUTHORIZED') {
-      source.onRefused(error, wasReady, this.ready.length > 0)
+      source.onRefused(error, wasReady, this.connected.length > 0)
     } else if (
       error !== this.duplicate &&
       ![...this.nodeOf.keys()].some(({ state }) => state === 'opening')
@@ -575,14 +596,14 @@ export class ConnectionPool implements ConnectionOwner {
   }
 
   private dialSuccessors(): void {
-    for (const node of this.ready) {
+    for (const node of this.connected) {
       const isDue = node.isReady && this.source!.isOutdated(node.connection!.security)
       if (isDue) node.successor ??= this.dial(node)
     }
   }
 
   private eventOf({ address }: PoolNode, { nodeId }: NodeConnection): NodeEvent {
-    return { address, nodeId, connected: this.ready.length }
+    return { address, nodeId, connected: this.connected.length }
   }
 
   /** Dials the wanted nodes: immediately, or after a backoff if their last connection failed. */
@@ -668,11 +689,11 @@ export class ConnectionPool implements ConnectionOwner {
     this.pingTimer = this.ports.timers.after(PING_EVERY_MS, this.onPingTimer)
     const nowMs = this.ports.clock.monotonicMs()
     this.noticeSleep(nowMs)
-    for (const node of this.ready) node.connection?.tick(nowMs)
+    for (const node of this.connected) node.connection?.tick(nowMs)
     if (this.locality !== undefined) this.tickLocality(this.locality, nowMs)
     if (this.source === undefined) return
     for (const [each, node] of this.nodeOf) if (each !== node.connection) each.tick(nowMs)
-    if (this.ready.length === 0) return
+    if (this.connected.length === 0) return
     this.source.tick(this.stampFloor(nowMs))
     this.dialSuccessors()
   }

@@ -33,6 +33,8 @@ export class PoolNode implements Routable {
   hasServed = false
   /** The id of the unrelated cluster to which this address has led from the start, if any. */
   unrelatedId: string | undefined
+  /** Whether this member's address has led to a stranger while our cluster was answering. */
+  isReplaced = false
   redial: Timer | undefined
   readonly delay = new NodeDelay()
 

@@ -57,7 +57,6 @@ export class RouteTable {
   private findRoute(view: ClusterView, position: number, keyspace?: Replication): PoolNode[] {
     const { datacenter, pool } = this
     const replicas = view.replicasOf(position, datacenter, view.factorIn(datacenter, keyspace))
-    const nodes = replicas.flatMap((member) => pool.nodeOfMember(member) ?? [])
-    return nodes.filter((node) => !pool.isStranger(node))
+    return replicas.flatMap((member) => pool.nodeOfMember(member) ?? [])
   }
 }

@@ -127,7 +127,7 @@ export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
     for (let isReported = false; ; failoverMs = 0) {
       let failure: unknown
       try {
-        if (this.hasLeftDatacenter || this.isOnSlowNode) this.leaveNode()
+        if (this.isOnUnfitNode || this.isOnSlowNode) this.leaveNode()
         this.node ??= this.chooseNode()
         if (this.node !== undefined) {
           const answer = await this.poll(this.node)
@@ -201,10 +201,11 @@ export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
     return { answer, madeMs, currentMs }
   }
 
-  /** Whether the client has switched datacenters, so that a LOCAL watch must move too. */
-  private get hasLeftDatacenter(): boolean {
-    if (this.terms.level === 'QUORUM' || this.node === undefined) return false
-    return !this.caller.session.dispatcher().pool.near.includes(this.node)
+  /** Whether the node no longer serves the client, or a LOCAL watch must change datacenters. */
+  private get isOnUnfitNode(): boolean {
+    if (this.node === undefined) return false
+    const { ready, near } = this.caller.session.dispatcher().pool
+    return !(this.terms.level === 'QUORUM' ? ready : near).includes(this.node)
   }
 
   /** Whether the node's bytes keep arriving, while its answers to PINGs are stuck behind them. */

@@ -8,6 +8,18 @@ function keys(count: number): string[] {
   return Array.from({ length: count }, (_, n) => `key-${n}`)
 }
 
+/** After the client has connected, n3 is wiped, and later founds a cluster of its own. */
+async function withWipedNode(contactPoint: string) {
+  const world = await World.make()
+  const client = await world.connected({ contactPoints: [contactPoint] })
+  const other: FakeCluster = { map: undefined, cells: new Map() }
+  world.process('n3').kill()
+  Object.assign((await world.restart('n3')).options, { cluster: other, nodeId: nodeId('n4') })
+  await world.simulation.advance(3_000)
+  other.map = clusterMap(['n4'], 1, 1, 'other')
+  return { world, client, other }
+}
+
 describe('client: routing', () => {
   it('client: a key: goes to one of its replicas, and all of them take turns', async () => {
     const world = await World.make({ nodes: NAMES })
@@ -191,13 +203,7 @@ describe('client: routing', () => {
   })
 
   it('client: a wiped node founds a cluster of its own: it gets no writes', async () => {
-    const world = await World.make()
-    const client = await world.connected({ contactPoints: ['n1:9000'] })
-    const other: FakeCluster = { map: undefined, cells: new Map() }
-    world.process('n3').kill()
-    Object.assign((await world.restart('n3')).options, { cluster: other, nodeId: nodeId('n4') })
-    await world.simulation.advance(3_000)
-    other.map = clusterMap(['n4'], 1, 1, 'other')
+    const { world, client, other } = await withWipedNode('n1:9000')
     await world.run(client.setMany(keys(30).map((key) => [key, 1])))
     expect([world.cluster.cells.size, other.cells.size]).toEqual([30, 0])
     for (const name of ['n1', 'n2']) world.process(name).kill()
@@ -205,6 +211,47 @@ describe('client: routing', () => {
     for (const name of ['n1', 'n2']) await world.restart(name)
     await world.run(client.set('k', 1))
     expect([world.cluster.cells.size, other.cells.size]).toEqual([31, 0])
+  })
+
+  it('client: a wiped contact point: gets no SQL, but tells its status', async () => {
+    const { world, client } = await withWipedNode('n3:9000')
+    for (const name of ['n1', 'n2']) world.process(name).pause()
+    await world.simulation.advance(2_000)
+    await world.failure(client.sql.write('DELETE FROM items'))
+    await world.run(client.status('n3:9000'))
+    expect(world.node('n3').requests.map(({ call }) => call.method)).toEqual(['status'])
+  })
+
+  it.each([false, true])(
+    'client: a wiped contact point (restarted: %s): an outage does not move the client there',
+    async (isRestarted) => {
+      const { world, client, other } = await withWipedNode('n3:9000')
+      for (const name of ['n1', 'n2']) world.process(name).kill()
+      if (isRestarted) {
+        const { options } = world.node('n3')
+        world.process('n3').kill()
+        Object.assign((await world.restart('n3')).options, options)
+      }
+      await world.simulation.advance(3_000)
+      const writing = client.set('k', 1)
+      for (const name of ['n1', 'n2']) await world.restart(name)
+      await world.run(writing)
+      expect([world.cluster.cells.size, other.cells.size]).toEqual([1, 0])
+    },
+  )
+
+  it('client: most nodes are wiped in turn for a new cluster, and the last stops: it is used', async () => {
+    const world = await World.make()
+    const client = await world.connected()
+    const cluster = { map: clusterMap(['n1', 'n2'], 1, 2, 'anew'), cells: new Map() }
+    for (const name of ['n1', 'n2']) {
+      world.process(name).kill()
+      Object.assign((await world.restart(name)).options, { cluster })
+      await world.simulation.advance(3_000)
+    }
+    world.process('n3').kill()
+    await world.run(client.set('k', 1))
+    expect(cluster.cells.size).toBe(1)
   })
 
   it.each([0, 10])(
