@@ -70,6 +70,7 @@ import {
 import { RouteTable } from './route-table'
 import { chooseNode, isFirstRate, isSlow } from './routing-policy'
 import { answerWaitMs, nextWakeMs } from './wake-policy'
+import { Withdrawal } from './withdrawal'
 
 /**
  * The unique id of an atomic operation contains a time: the client's estimate of the nodes' hybrid
@@ -140,6 +141,11 @@ export class Dispatcher implements PoolOwner, OrderOwner {
   private readonly routesToReplicas: boolean
   private readonly writesToLeaders: boolean
   private readonly aborts = new AbortListeners<Operation>((operation) => {
+    const { reason } = operation.signal!
+    if (reason instanceof Withdrawal) {
+      reason.hasSucceeded = operation.outcome === 'none'
+      if (!reason.hasSucceeded && !reason.isForced) return
+    }
     this.fail(operation, abortedError(operation.outcome, operation.signal!))
   })
   private readonly admission: Admission

@@ -20,6 +20,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { CallOptions } from '../call-options'
 import { pauseLength } from '../dispatch/retry-policy'
+import { Withdrawal } from '../dispatch/withdrawal'
 import type { CallTracing } from '../tracing/call-tracing'
 import { type FoundKey, type Run, runOnce, type TransactionBody } from './draft'
 import { GroupDraft } from './group-draft'
@@ -330,12 +331,16 @@ export class TransactionGroups {
       if (jobs.some(({ isOver }) => isOver)) return undefined
       if (params.writes.length === 0 && params.reads.length < 2) return { applied: true }
       const options = this.until(Math.min(...jobs.map(({ endMs }) => endMs)))
-      for (const job of jobs) job.mayBeApplied = job.use.writes.size > 0
-      const signal = jobs.length === 1 ? jobs[0]!.signal : undefined
+      const isAlone = jobs.length === 1
+      const withdrawal = jobs.some(({ signal }) => signal) ? new Withdrawal(isAlone) : undefined
+      for (const job of jobs) {
+        job.mayBeApplied = job.use.writes.size > 0
+        job.withdrawal = isAlone || job.mayBeApplied ? withdrawal : undefined
+      }
       const wantsSnapshot = params.writes.length === 0
       const sent = { ...params, ...(wantsSnapshot && { wantsSnapshot }) }
       this.ports.tracing?.carry(sent, jobs)
-      return this.ports.commit(sent, { ...options, signal })
+      return this.ports.commit(sent, { ...options, signal: withdrawal?.signal })
     }
     try {
       const answer = jobs.length === 0 ? undefined : await this.commits.run(call)
@@ -401,12 +406,12 @@ export class TransactionGroups {
    * retried alone, because any one of them may have caused the failure.
    */
   private fail(jobs: readonly TransactionJob[], error: unknown): void {
-    const { applied } = error as CassioError
+    const { applied, code } = error as CassioError
     for (const job of jobs) {
       if (jobs.length === 1) job.reject(error)
       else if (applied !== 'none' && job.use.writes.size > 0) job.reject(copyOf(error))
       job.mayBeApplied = false
-      job.isAlone = true
+      job.isAlone ||= code !== 'CASSIO_ABORTED'
     }
   }
 

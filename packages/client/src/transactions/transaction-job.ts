@@ -1,6 +1,7 @@
 import type { Timers } from '@cassiopeia/env'
 import { CassioError, KeySet } from '@cassiopeia/protocol'
 import type { AbortListeners } from '../dispatch/abort-listeners'
+import type { Withdrawal } from '../dispatch/withdrawal'
 import { abortedError } from '../failures'
 import type { CallTrace } from '../tracing/call-trace'
 import type { Run, TransactionBody } from './draft'
@@ -31,6 +32,8 @@ export class TransactionJob<Result = unknown> implements Schedulable {
   ownMs = 0
   /** Whether the transaction is being committed, in which case a timeout's outcome is unknown. */
   mayBeApplied = false
+  /** Takes back the commit in flight, if the caller aborts. */
+  withdrawal: Withdrawal | undefined
   trace: CallTrace | undefined
   /** The error with which the job has ended, after a timeout or an abort. */
   private reason: CassioError | undefined
@@ -52,7 +55,10 @@ export class TransactionJob<Result = unknown> implements Schedulable {
       this.refuse = reject
     })
     const timer = timers.after(leftMs + GRACE_MS, () => this.stop(this.late()))
-    const abort = () => this.stop(abortedError(this.mayBeApplied ? 'unknown' : 'none', signal!))
+    const abort = () => {
+      if (this.withdrawal?.attempt()) this.mayBeApplied = false
+      this.stop(abortedError(this.mayBeApplied ? 'unknown' : 'none', signal!))
+    }
     this.stopWatching = () => {
       timer.cancel()
       if (signal !== undefined) aborts.remove(signal, abort)

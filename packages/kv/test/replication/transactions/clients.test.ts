@@ -1,5 +1,6 @@
 import { RespClient } from '../../../../redis/test/resp-client'
 import { connectClient, withCluster } from '../../node/support'
+import { partsOf } from './internals'
 
 test('an expired lease: a transaction that still saw it cannot commit after one that did not', async () => {
   await withCluster({ nodes: 3, seed: 1 }, async (cluster) => {
@@ -75,4 +76,41 @@ test('a key is set while it is read, and the read fails: the call fails, and not
   })
   process.off('unhandledRejection', note)
   expect(unhandled).toEqual([])
+})
+
+test.each([
+  ['alone, while its commit waits in the client', 1, true, 'none', undefined],
+  ['in a group whose commit waits in the client', 4, true, 'none', 3],
+  ['in a group whose commit has been sent', 4, false, 'unknown', 4],
+])('a transaction is aborted %s', async (_, count, isJammed, applied, sum) => {
+  await withCluster({ nodes: 1, seed: 1 }, async (cluster) => {
+    const client = await connectClient(cluster, { inFlightBytesMax: 65_536 })
+    const { transactions } = partsOf(cluster, 0)
+    const run = transactions.run.bind(transactions)
+    transactions.run = (...args: unknown[]) =>
+      cluster.simulation.sleep(100).then(() => run(...args))
+    const jam = (isDue: boolean) =>
+      (isDue ? ['a', 'b'] : []).map((key) =>
+        client.transaction((t) => t.set(key, Buffer.alloc(60_000))),
+      )
+    const stop = new AbortController()
+    const large = jam(count === 1)
+    const adding = Array.from({ length: count }, (_, i) =>
+      client
+        .transaction(async (t) => t.set('n', ((await t.get<number>('n')) ?? 0) + 1), {
+          signal: i === count - 1 ? stop.signal : undefined,
+        })
+        .catch((error) => error.applied),
+    )
+    await cluster.advance(50)
+    if (count > 1) {
+      // The first transaction commits alone. The others follow as a group.
+      large.push(...jam(isJammed))
+      await cluster.advance(80)
+    }
+    stop.abort()
+    expect(await cluster.run(Promise.all(adding))).toEqual([...Array(count - 1), applied])
+    await cluster.run(Promise.all(large))
+    expect(await cluster.run(client.get('n'))).toBe(sum)
+  })
 })
