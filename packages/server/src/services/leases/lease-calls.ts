@@ -293,13 +293,17 @@ export class LeaseCalls {
     user: LeaseUser,
   ): Promise<Buffer[]> {
     const { store, node } = this
-    const sessionIn = (record: LeaseRecord) => record.find((session) => session.fence === fence)
+    // The holder may have a later session without knowing it, if a retake's answer was lost.
+    const sessionIn = (record: LeaseRecord) => {
+      const named = record.find((each) => each.fence === fence)
+      return named && record.findLast((each) => holderOf(each) === holderOf(named))
+    }
     let wasHeld = false
     const record = await store.change(name, deadlineMs, (before) => {
       const session = sessionIn(before)
       if (session !== undefined && !mayUseSession(user, session)) throw user.refuse(name)
       wasHeld ||= session?.state === 'held'
-      return withEnded(before, fence)
+      return withEnded(before, session?.fence ?? fence)
     })
     if (wasHeld) this.shared.counts.released += 1
     const session = sessionIn(record)
@@ -311,7 +315,7 @@ export class LeaseCalls {
     const { sweeper } = this.shared
     // A holder that has just retaken its lease still has keys under its earlier sessions.
     const earlier = record.filter(
-      (each) => each.fence < fence && holderOf(each) === holderOf(session),
+      (each) => each.fence < session.fence && holderOf(each) === holderOf(session),
     )
     const passes = earlier.map((each) => sweeper.resume(each, isOver))
     await Promise.all([sweeper.sweep(session, isOver), ...passes]).catch((error: unknown) => {

@@ -97,6 +97,25 @@ describe('a lease with retake', () => {
       expect(await values()).toEqual({})
     }))
 
+  test('retake: released after the answer to a take was lost: the keys are gone', () =>
+    withHolder(async ({ cluster, other, lease, values }) => {
+      const { fence } = lease
+      cluster.kill(0)
+      await cluster.advance(2 * TTL_MS)
+      const loss = new CassioError('CASSIO_TIMEOUT', 'the answer was lost', { applied: 'unknown' })
+      const notify = jest.spyOn(LeaseStore.prototype, 'notify').mockRejectedValue(loss)
+      try {
+        await cluster.run(async () => {
+          await cluster.restart(0)
+          while ((await other.leases())[0]!.fence === fence) await cluster.simulation.sleep(5)
+          await lease.release()
+        })
+      } finally {
+        notify.mockRestore()
+      }
+      expect([lease.fence, await values()]).toEqual([fence, {}])
+    }))
+
   test('retake: others have changed keys atomically: the changes outlast an outage', () =>
     withHolder(async ({ cluster, other, lease, events, values }) => {
       await cluster.run(async () => {
