@@ -71,11 +71,11 @@ export class TableWatch<Row = CqlRow> extends WatchIterator<TableEvent<Row>> {
 
   /** @internal */
   protected take({ place, gap, changes }: TableWatchAnswer): void {
-    // Only the last event of an answer gets the new cursor.
+    // Only the last change of an answer gets the new cursor, and a gap, which covers all of them.
     const before = this.cursor ?? place
     const cursorAt = (index: number) => (index + 1 < changes.length ? before : place)
     this.cursor = place
-    if (gap !== undefined) this.events.push({ type: 'gap', reason: gap, cursor: cursorAt(-1) })
+    if (gap !== undefined) this.events.push({ type: 'gap', reason: gap, cursor: place })
     for (const [index, { names, key, row }] of changes.entries()) {
       const known = { key: unpackRow<Partial<Row>>(names, key), cursor: cursorAt(index) }
       if (row === undefined) this.events.push({ type: 'partition', ...known })

@@ -47,18 +47,18 @@ export class EventCursors {
     this.fromDigest = digest
     for (let at = 0; at < entries.length; at += ENTRY_LENGTH) {
       const entry = entries.slice(at, at + ENTRY_LENGTH)
-      const stamp = Buffer.from(entry.slice(HASH_LENGTH), 'base64url').toString('hex')
-      this.fromStamps.set(entry.slice(0, HASH_LENGTH), stamp)
+      this.fromStamps.set(entry.slice(0, HASH_LENGTH), stampIn(entry))
       this.entries.push(entry)
     }
   }
 
   /**
-   * Forgets the first cursor's stamps if one lies ahead of the cluster's clock. Call it at a gap:
-   * the cursor may come from another cluster, and its stamps would hide new changes of their keys.
+   * Forgets the keys' stamps if one lies ahead of the cluster's clock. Call it at a gap:
+   * they may come from another cluster, and would hide new changes of their keys.
    */
   forgetIfAhead(wallMs: number): void {
-    if ([...this.fromStamps.values()].every((stamp) => stampTextMs(stamp) <= wallMs)) return
+    const stamps = [...this.fromStamps.values(), ...this.entries.map(stampIn)]
+    if (stamps.every((stamp) => stampTextMs(stamp) <= wallMs)) return
     this.fromStamps.clear()
     this.entries = []
   }
@@ -105,6 +105,10 @@ export class EventCursors {
 export function compareChanges(a: StampedKey, b: StampedKey): number {
   if (a.stamp === b.stamp) return Buffer.compare(a.key, b.key)
   return a.stamp < b.stamp ? -1 : 1
+}
+
+function stampIn(entry: string): StampText {
+  return Buffer.from(entry.slice(HASH_LENGTH), 'base64url').toString('hex')
 }
 
 function hashOf(data: Buffer | string): string {

@@ -11,6 +11,7 @@ import {
   isTombstone,
   type StampText,
   stampText,
+  stampTextMs,
   type WatchAnswer,
   type WatchConsistency,
 } from '@cassiopeia/protocol'
@@ -112,6 +113,8 @@ export type ReceivedWatchEvent<T = unknown, K = string> = WatchEvent<T, K> & {
 
 /** How many keys have their last stamp kept, so that repeats from a new node can be dropped. */
 const KEYS_MAX = 16_384
+/** A stamp that is further ahead of the nodes' clocks is taken for one of an earlier cluster. */
+const AHEAD_MS_MAX = 10_000
 
 /**
  * Iterates over changes as they happen. Changes of one key come in order, each once. When the node
@@ -157,9 +160,9 @@ export class Watch<T = unknown, K = string> extends WatchIterator<ReceivedWatchE
   /** @internal */
   protected take({ place: cursor, gap, cells, marks, wallMs }: WatchAnswer): void {
     if (gap !== undefined) {
-      if (wallMs !== undefined) this.cursors.forgetIfAhead(wallMs)
-      const place = cells.length > 0 ? (this.cursors.ofNode ?? cursor) : cursor
-      this.events.push({ type: 'gap', reason: gap, cursor: place, place })
+      if (wallMs !== undefined) this.forgetIfAhead(wallMs)
+      // The gap covers the changes of its answer too. An earlier cursor would lead to it again.
+      this.events.push({ type: 'gap', reason: gap, cursor, place: cursor })
     }
     const changes: (StampedKey & { readonly at: number; readonly hasValue: boolean })[] = []
     for (let at = 0; at < cells.length; at += cellSize(cells, at)) {
@@ -198,6 +201,13 @@ export class Watch<T = unknown, K = string> extends WatchIterator<ReceivedWatchE
       ...(hasValue && error && { error }),
       ...(hasValue && collection && { collection }),
     }
+  }
+
+  /** A cluster may be rebuilt with an earlier clock. The old stamps would hide its changes. */
+  private forgetIfAhead(wallMs: number): void {
+    this.cursors.forgetIfAhead(wallMs)
+    for (const [name, stamp] of this.seen)
+      if (stampTextMs(stamp) > wallMs + AHEAD_MS_MAX) this.seen.delete(name)
   }
 
   /** Whether this change is newer than the last one reported for its key. */

@@ -153,6 +153,19 @@ test("watch: from the cursor of an old cursor's gap: the gap does not come again
     expect([gap, next.value]).toMatchObject([{ type: 'gap' }, { value: 'new' }])
   }))
 
+test('watch: from the cursor of a gap that came with changes: the gap does not come again', () =>
+  withClient(1, async (client, cluster) => {
+    const from = await cursorOfSet(client)
+    await cluster.restart(0)
+    await cursorOfSet(client)
+    const first = client.watch({ from })
+    const gap = (await first.next()).value!
+    await first.return()
+    await client.set('key', 'new')
+    const next = await client.watch({ from: gap.cursor }).next()
+    expect([gap.type, next.value?.type]).toEqual(['gap', 'set'])
+  }))
+
 test('watch: idle for longer than its timeoutMs when its node is lost: continues through another', () =>
   withClient(3, async (client, cluster) => {
     const watch = client.watch({ timeoutMs: 1_000 })
@@ -161,4 +174,20 @@ test('watch: idle for longer than its timeoutMs when its node is lost: continues
     cluster.kill([0, 1, 2].find((index) => cluster.node(index).watches.size > 0)!)
     const [event] = await Promise.all([next, client.set('key', 1)])
     expect(event.value).toMatchObject({ value: 1 })
+  }))
+
+test('watch: its cluster is rebuilt with an earlier clock: new changes follow the gap', () =>
+  withClient(1, async (client, cluster) => {
+    const watch = client.watch()
+    await watch.started
+    await client.set('key', 'old')
+    await watch.next()
+    cluster.kill(0)
+    cluster.machine(0).disk.wipe()
+    cluster.skewClock(0, -3_600_000)
+    await cluster.restart(0)
+    expect((await watch.next()).value?.type).toBe('gap')
+    await client.set('key', 'new')
+    await client.set('last', 'last')
+    expect((await watch.next()).value).toMatchObject({ value: 'new' })
   }))
