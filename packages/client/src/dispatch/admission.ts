@@ -56,7 +56,8 @@ export class Admission {
     onAdmitted: (operation: Operation) => void,
   ) {
     this.operations = ports.onStandstill === undefined ? undefined : new Set()
-    this.window = new ByteWindow(settings.inFlightBytesMax, onAdmitted)
+    const isRead = ({ body }: Operation) => body.type === MessageType.GET
+    this.window = new ByteWindow(settings.inFlightBytesMax, onAdmitted, isRead)
     this.statementWindow = new ByteWindow(STATEMENTS_MAX * STATEMENT_BYTES, onAdmitted)
     const atomicMax = tuningOf(ports).threshold('client.atomic-window', ATOMIC_MAX, 2)
     this.atomicWindow = new ByteWindow(atomicMax * ATOMIC_WEIGHT, onAdmitted)

@@ -21,10 +21,14 @@ export class ByteWindow<Call extends SizedCall> {
   private readonly preferred = new Set<Call>()
   private isAdmitting = false
 
-  /** @param onAdmitted Called with a call that had to wait and has now entered. */
+  /**
+   * @param onAdmitted Called with a call that had to wait and has now entered.
+   * @param isRead A read that had to wait is weighed again, by the answers that came meanwhile.
+   */
   constructor(
     private readonly bytesMax: number,
     private readonly onAdmitted: (call: Call) => void,
+    private readonly isRead?: (call: Call) => boolean,
   ) {}
 
   /** Whether a further call would have to wait. */
@@ -97,6 +101,7 @@ export class ByteWindow<Call extends SizedCall> {
 
   private admitFrom(queue: ReadonlySet<Call>): void {
     for (const next of queue) {
+      if (this.isRead?.(next)) next.weight = this.answerBytes
       if (!this.fits(next.weight)) break
       this.dequeue(next)
       this.bytes += next.weight

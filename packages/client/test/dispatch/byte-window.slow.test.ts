@@ -35,6 +35,21 @@ describe('client: large values', () => {
     expect(world.nowMs - startMs).toBeGreaterThan(12_000)
   })
 
+  it('client: small reads that wait before the first answer enter by their real size', () => {
+    const admitted: object[] = []
+    const window = new ByteWindow(
+      4 * MB,
+      (call) => admitted.push(call),
+      () => true,
+    )
+    const reads = keysOf(100).map(() => ({ weight: 0 }))
+    for (const read of reads) window.enter(read, window.usualAnswerBytes)
+    const { backlog } = window
+    window.observeAnswer(100)
+    window.leave(reads[0]!)
+    expect([admitted.length, window.backlog]).toEqual([backlog, 0])
+  })
+
   it('client: a value takes half of its timeout to reach a node: it is written', async () => {
     const world = await World.make()
     const client = await world.connected()
