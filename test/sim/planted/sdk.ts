@@ -1,0 +1,42 @@
+import { ConnectionPool } from '../../../packages/client/src/connection/connection-pool'
+import { OpenCalls } from '../../../packages/client/src/connection/open-calls'
+import { Admission } from '../../../packages/client/src/dispatch/admission'
+import { isUpkeep } from '../../../packages/client/src/dispatch/call-terms'
+import { ChangePeriod } from '../../../packages/client/src/transactions/change-period'
+import { around } from './planted-bug'
+
+export interface SdkBug {
+  readonly name: string
+  /** The workload of `test/sim/sdk` that must find it. */
+  readonly workload: 'crowds' | 'handovers' | 'schemas' | 'strangers'
+  plant(): () => void
+}
+
+export const SDK_BUGS: readonly SdkBug[] = [
+  {
+    name: 'heartbeats wait behind other calls at inFlightMax',
+    workload: 'crowds',
+    plant: around(Admission, 'enter', (self, enter, operation, sharers) =>
+      isUpkeep(operation.body) && self.refusal !== undefined ? false : enter(operation, sharers),
+    ),
+  },
+  {
+    name: 'a release waits for calls of several requests only once',
+    workload: 'handovers',
+    plant: around(OpenCalls, 'writesEnded', (_, writesEnded, lock) => {
+      return new Promise((resolve) => writesEnded(lock, resolve).then(resolve))
+    }),
+  },
+  {
+    name: 'a typed transaction does not know its pending reads',
+    workload: 'schemas',
+    plant: around(ChangePeriod, 'track', (_, track, get) =>
+      new Error().stack!.includes('draft.ts') ? track(get) : get,
+    ),
+  },
+  {
+    name: 'one wiped node counts as a cluster that was founded anew',
+    workload: 'strangers',
+    plant: around(ConnectionPool, 'mayBeFoundedAnew', () => true),
+  },
+]
