@@ -37,6 +37,8 @@ import { Seeds } from './seeds'
 
 /** After this many heartbeats without any peer, the node dials its configured addresses too. */
 const BEATS_TO_SEEDS = 25
+/** A member may return at another address once its link has been silent for this many pings. */
+const SUCCESSOR_PINGS = 2
 
 export interface MembershipOwner {
   /** A cluster map is known and durable. Called for the first one, and for each newer one. */
@@ -254,6 +256,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
       throw new CassioError('CASSIO_FOUNDING_MISMATCH', message)
     }
     checkVersion(this.view?.map, address!, hello)
+    this.checkSuccessor(address!, hello)
     if (this.isOldCopy(hello)) {
       throw new CassioError('CASSIO_CORRUPT', OLD_COPY_TEXT)
     }
@@ -355,6 +358,31 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     if (view.seatOf(welcome.nodeId) >= 0) this.dial(welcome.address)
   }
 
+  /**
+   * Handles a later start of a member that is still linked at another address. Either its machine
+   * has vanished without closing the link, or its directory was copied. This must precede
+   * `isOldCopy`, which would remember the copy's generation, and then refuse the original.
+   * @throws CassioError CASSIO_IDENTITY until the earlier start is silent.
+   */
+  private checkSuccessor(address: string, { nodeId, generation = 0 }: Hello | Welcome): void {
+    const known = this.view?.peers[this.view.seatOf(nodeId!)]
+    if (!known?.isUsable || known.nodeId !== nodeId) return
+    if (known.name === address || generation <= known.generation) return
+    const silentMs = known.open
+      ? known.pace.silenceMs(known.link!.lastReceivedMs, this.ports.time.nowMs)
+      : 0
+    if (silentMs > SUCCESSOR_PINGS * this.settings.pingIntervalMs) {
+      known.refuse(new CassioError('CASSIO_CONNECTION', `it has restarted at ${address}`))
+      return
+    }
+    known.wake()
+    throw new CassioError(
+      'CASSIO_IDENTITY',
+      `${address} and ${known.name} have the same node id ${nodeId}; ` +
+        `if ${known.name} still runs, one data directory is a copy of the other`,
+    )
+  }
+
   private isOldCopy(peer: Hello | Welcome): boolean {
     // Before the founding, two starts with one node id are a mistake that has its own error.
     if (peer.clusterId === '' && this.view === undefined) return false
@@ -366,6 +394,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     const { nodeId, clusterId, epoch } = welcome
     checkVersion(this.view?.map, peer.name, peer)
     checkMember(this.view?.map, this.own, { nodeId, address: peer.name, clusterId, epoch })
+    this.checkSuccessor(peer.name, welcome)
     if (this.isOldCopy(welcome)) {
       throw new CassioError(
         'CASSIO_CONNECTION',
