@@ -33,6 +33,21 @@ Operator.test('a founder returns empty: it replaces its former self', {}, async 
   await operator.type(command)
 })
 
+Operator.test('only the folders of a directory are left: it is replaced', {}, async (operator) => {
+  operator.kill(2)
+  const disk = operator.disk(2)
+  for (const path of disk.paths()) if (!/\/(commit-log|tables)\//.test(path)) disk.unlink(path)
+  await operator.start(2)
+  await operator.log(2)
+  operator.heed('Move … away and keep it.')
+  operator.heed(
+    'Then start with --join and --add, or restore a backup if no other node has the data.',
+  )
+  operator.empty(2)
+  await operator.startWith(2, `${operator.joinFlag} --add`)
+  await operator.untilJoined(2)
+})
+
 Operator.test('an empty founder is called by its cluster: it joins', ONE, async (operator) => {
   const others = [await operator.startNew(), await operator.startNew()]
   await operator.type(`cassio members --add ${others.join(' ')} --rf 3`)

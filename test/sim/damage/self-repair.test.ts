@@ -1,6 +1,7 @@
 import { SetAside } from '../../../packages/kv/src/node/set-aside'
 import { deepTest } from '../../tiers'
 import { copyOf, damageFile, putBack } from './damages'
+import { expectRest, lose } from './operator'
 import { Scene } from './scene'
 
 const newestSegment = (scene: Scene) =>
@@ -175,4 +176,41 @@ test('only the newest damaged files are kept', () =>
     for (const path of paths) disk.put(path, Buffer.from('x'))
     await new SetAside(cluster.machine(0).ports.disk, '/data', 0).trim()
     expect(paths.filter((path) => disk.paths().includes(path))).toEqual(paths.slice(-256))
+  }, 1))
+
+test('an acceptance that the repair has not needed is removed, so it covers no later loss', () =>
+  Scene.run(async (scene) => {
+    scene.cluster.kill(2)
+    await lose(scene, 'MANIFEST')
+    scene.disk.put('/data/accept-damage', Buffer.alloc(0))
+    await scene.cluster.restart(2)
+    await expectRest(scene)
+    expect(scene.disk.paths()).not.toContain('/data/accept-damage')
+  }))
+
+test('an empty directory has nothing to accept: the node starts', () =>
+  Scene.run(async ({ cluster, disk }) => {
+    cluster.kill(0)
+    putBack(disk, new Map([['/data/accept-damage', Buffer.alloc(0)]]))
+    await cluster.restart(0)
+    expect(disk.paths()).not.toContain('/data/accept-damage')
+  }, 1))
+
+test('the identity and the map are deleted: the advice brings the node back with its data', () =>
+  Scene.run(async (scene) => {
+    const { cluster, client, disk } = scene
+    await client.keyspaces.create('shop', { timeoutMs: 20_000 })
+    await scene.change()
+    await scene.sleep(2_000)
+    const { nodeId } = cluster.node(0)
+    cluster.kill(0)
+    for (const name of ['identity', 'cluster-map']) disk.unlink(`/data/${name}`)
+    await expect(cluster.restart(0)).rejects.toMatchObject({
+      advice: expect.stringContaining('touch /data/accept-damage'),
+    })
+    disk.put('/data/accept-damage', Buffer.alloc(0))
+    await cluster.restart(0)
+    await scene.sleep(2_000)
+    expect(cluster.node(0).nodeId).toBe(nodeId)
+    expect(await scene.read()).toBe(0)
   }, 1))

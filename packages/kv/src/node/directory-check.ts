@@ -186,6 +186,11 @@ export class DirectoryCheck {
       for (const each of this.record.kept ?? ownPartitions(view)) state.markIncomplete(each)
       await state.save()
     }
+    await this.endAcceptance()
+  }
+
+  /** An acceptance that stayed in the directory would cover a later loss, which nobody has seen. */
+  async endAcceptance(): Promise<void> {
     await removeIfThere(this.ports.disk, `${this.directory}/${ACCEPT_FILE}`)
     await syncDirectory(this.ports.disk, this.directory)
   }
@@ -210,6 +215,11 @@ export class DirectoryCheck {
     const isMember = names.includes('cluster-map')
     this.isAccepted = names.includes(ACCEPT_FILE)
     const identity = await this.readIdentity()
+    if (identity === undefined && !names.includes('MANIFEST') && (await this.hasStoreFiles())) {
+      const message = `${directory} has lost its files, but its folders still have data`
+      const advice = `Move ${directory} away and keep it. Then start with --join and --add, or restore a backup if no other node has the data.`
+      throw new CassioError('CASSIO_CORRUPT', message, { advice })
+    }
     // A later run has changed the files without storing watermarks, as an earlier release does.
     const isStale =
       identity === undefined ||
@@ -231,7 +241,8 @@ export class DirectoryCheck {
     if (names.includes('losses') && !damages.has('losses')) {
       this.record = unpack((await readRecord(disk, `${directory}/losses`))!) as LossRecord
     }
-    if (damages.size === 0 && !this.record.losses.includes('map') && !this.isAccepted) return
+    const mayAccept = this.isAccepted && identity !== undefined
+    if (damages.size === 0 && !this.record.losses.includes('map') && !mayAccept) return
     this.isManifestLost = damages.has('MANIFEST')
     const causes = [...damages].map(
       ([name, damage]) => `${directory}/${name} is damaged: ${damage}`,

@@ -20,7 +20,8 @@ export async function findLostId(
   address?: string,
 ): Promise<string | undefined> {
   const names = (await unlessMissing(disk.list(directory))) ?? []
-  const isMissing = !names.includes('identity') && names.includes('cluster-map')
+  const wasMember = names.includes('cluster-map') || names.includes('raft')
+  const isMissing = wasMember && !names.includes('identity')
   const damage = isMissing ? 'it is missing' : await damageOfRecord(disk, identityPath(directory))
   if (damage === undefined) return undefined
   const members = (await readIntactMap(disk, directory))?.members

@@ -231,7 +231,10 @@ export class SelfRepair {
       losses.length < record.losses.length ||
       partitions.length !== (replicas?.partitions.length ?? 0)
     ) {
-      if (losses.length === 0) await check.aside.trim()
+      if (losses.length === 0) {
+        await check.endAcceptance()
+        await check.aside.trim()
+      }
       await check.save({
         ...record,
         losses,
