@@ -17,9 +17,13 @@ export function factsOf(
     freeBytes,
   }: { down?: readonly string[]; cellBytes?: number; freeBytes?: number } = {},
 ): PlanFacts {
-  const away = new Set(
-    map.members.filter(({ address }) => down.includes(address)).map(({ id }) => id),
-  )
+  // Of the members at one address, only the last to join answers.
+  const isAway = ({ id, address }: ClusterMember) =>
+    down.includes(address) ||
+    map.members.some(
+      (other) => other.address === address && map.seats.indexOf(other.id) > map.seats.indexOf(id),
+    )
+  const away = new Set(map.members.filter(isAway).map(({ id }) => id))
   return {
     isLive: (seat) =>
       map.members.some(({ id }) => id === map.seats[seat]) && !away.has(map.seats[seat]!),

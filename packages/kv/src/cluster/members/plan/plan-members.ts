@@ -287,7 +287,7 @@ class MembersDraft {
   }
 
   private readonly answers = (member: ClusterMember): boolean =>
-    this.facts.isLive(this.map.seats.indexOf(member.id)) && !isSuperseded(this.map, member)
+    this.facts.isLive(this.map.seats.indexOf(member.id))
 
   /** Whether no other machine has since joined at this one's address. */
   private readonly ownsAddress: MachineTest = ({ id, address }) => {
@@ -339,12 +339,4 @@ function hasShare({ phase }: ClusterMember): boolean {
 
 function hasData({ lanes }: NamedMachine): boolean {
   return lanes.some(({ phase }) => phase !== 'joined')
-}
-
-/** Whether another node has since joined at this member's address, and answers there instead. */
-function isSuperseded(map: ClusterMap, { id, address }: ClusterMember): boolean {
-  const seat = map.seats.indexOf(id)
-  return map.members.some(
-    (other) => other.address === address && map.seats.indexOf(other.id) > seat,
-  )
 }
