@@ -44,7 +44,12 @@ export function lossesOf(map: ClusterMap, { dead, isLive }: LossFacts): Losses {
     const mustAnswer = holders.some((seat) => isDead[seat])
     const isLeft = (seat: number) => !isGone[seat] && (!mustAnswer || isLive(seat))
     const left = holders.filter(isLeft).length
-    if (!hasLostQuorum(row, (seat) => !isLeft(seat), sites)) continue
+    // A silent datacenter loses nothing by a removal in one that has a quorum of its own.
+    const quorumOf = (seat: number) =>
+      row.scheme?.find(({ datacenter, isHome }) => !isHome && datacenter === sites[seat])
+    const hit = holders.filter((seat) => isGone[seat]).map(quorumOf)
+    const isMissing = (seat: number) => !isLeft(seat) && hit.includes(quorumOf(seat))
+    if (!hasLostQuorum(row, isMissing, sites)) continue
     const [shares, keyspace] = [left === 0 ? gone : stale, partition >>> map.partitionBits]
     shares.set(keyspace, (shares.get(keyspace) ?? 0) + 1)
     const group = `${left} of ${holders.length} replica${holders.length === 1 ? '' : 's'}`
