@@ -142,7 +142,9 @@ export class AutopilotCore {
     }
     if (old !== undefined && (old.datacenter !== datacenter || old.rack !== rack)) {
       const [was, is] = [`${old.datacenter}/${old.rack}`, `${datacenter}/${rack}`]
-      return `it is in ${is}, and the member was in ${was}. To override: ${command}`
+      const advice = `Start it empty with --datacenter ${old.datacenter} --rack ${old.rack}`
+      const override = old.datacenter === datacenter ? `. To override: ${command}` : ''
+      return `it is in ${is}, and the member was in ${was}. ${advice}${override}`
     }
     if (machines.some((each) => hasData(each) && each.datacenter === datacenter)) return undefined
     return `${datacenter} has no replicas yet: cassio members --add ${datacenter} --rf ${datacenter}=N`
@@ -197,12 +199,16 @@ export class AutopilotCore {
         machines.filter((each) => batch.some(({ address }) => address === each.address)),
       ).request
     const add = (batch: readonly Machine[]) => ({ add: batch.map(({ id }) => id) })
-    // One node with a small disk must not keep the others from their shares.
-    const singles = newcomers.length > 1 && facts.isRefused(add(newcomers)) ? newcomers : []
+    // One refused node must not keep the others from their shares.
+    const singles = (batch: readonly Machine[], requestFor: typeof replace | typeof add) =>
+      batch.length > 1 && facts.isRefused(requestFor(batch)) ? batch : []
     return [
       ...this.together('replace', heirs, false, replace),
+      ...singles(heirs, replace).flatMap((each) =>
+        this.together('replace', [each], false, replace),
+      ),
       ...this.together('add', newcomers, areMoreComing, add),
-      ...singles.flatMap((machine) => this.together('add', [machine], false, add)),
+      ...singles(newcomers, add).flatMap((each) => this.together('add', [each], false, add)),
       ...blocked,
     ]
   }

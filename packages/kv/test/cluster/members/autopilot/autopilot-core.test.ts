@@ -121,6 +121,12 @@ test.each<[string, string, Period[], unknown[]]>([
     [no('replace d:1: it is in east/2, and the member was in east/r')],
   ],
   [
+    'it returns in another datacenter',
+    `${FOUR} d'+/west/r`,
+    [{ s: 10, down: 'd' }],
+    [no('replace d:1: .* Start it empty with --datacenter east --rack r$')],
+  ],
+  [
     'a draining node returns empty',
     "a b c d- d'+!",
     [{ s: 60, down: 'd' }],

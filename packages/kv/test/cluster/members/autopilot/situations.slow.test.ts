@@ -179,3 +179,35 @@ deepTest('autopilot: one of two new nodes has too small a disk: the other gets i
     await expectKeys()
   }),
 )
+
+deepTest('autopilot: the replacement in one datacenter is refused: that in another is made', () =>
+  withCluster(
+    { datacenters: { east: 4, west: 1 }, node: { ...node, replicas: 'east=3,west=1' }, tuning },
+    async (cluster) => {
+      const client = await connectClient(cluster)
+      await fill(cluster)
+      for (const index of [4, 2]) wipe(cluster, index)
+      await cluster.run(Promise.all([4, 2].map((index) => cluster.restart(index, ADD))))
+      await untilRoles(cluster, '1 2 3 4 5 5j')
+      await untilObstacle(cluster, /replace.*5.invalid.*may be lost/)
+      expect(await cluster.run(client.getMany(KEYS))).toEqual(KEYS)
+    },
+  ),
+)
+
+test('members: a member is back after an empty node had its address: it is not taken for dead', () =>
+  withCluster({ nodes: 3, node: { ...node, replicationFactor: 2 }, tuning }, async (cluster) => {
+    const [id, address] = [cluster.node(2).nodeId, cluster.contactPoints[2]!]
+    await cluster.run(cluster.startNewcomer())
+    for (const index of [2, 3]) cluster.kill(index)
+    cluster.readdress(3, address)
+    await cluster.run(cluster.restart(3))
+    await untilRoles(cluster, '1 2 3 3j')
+    cluster.kill(3)
+    await cluster.run(cluster.restart(2))
+    await cluster.advance(5_000)
+    const removal = cluster.members.ask('plan', { remove: [id] })
+    await expect(cluster.run(removal)).rejects.toThrow('answers: drain it instead')
+    await cluster.run(cluster.members.change({ remove: [address] }))
+    expect(rolesOf(cluster)).toBe('1 2 3')
+  }))
