@@ -63,6 +63,8 @@ export interface RepairRunOptions {
   /** How many partitions are to be repaired in all. */
   readonly wanted: number
   readonly full: boolean
+  /** Tells this repair from those of other callers. */
+  readonly run: number
   /** The time limit of each request to a node. */
   readonly timeoutMs: number
   readonly signal: AbortSignal | undefined
@@ -126,10 +128,11 @@ class RepairRun {
     if (this.failure !== undefined) return
     this.failure = { error }
     this.aborter.abort(error)
+    const { run } = this.options
     const timeoutMs = Math.min(this.options.timeoutMs, STOP_TIMEOUT_MS)
     for (const node of this.nodes) {
       if (!node.isOurs) continue
-      const stopped = this.ports.ask(node.address, { action: 'stop' }, timeoutMs, undefined)
+      const stopped = this.ports.ask(node.address, { action: 'stop', run }, timeoutMs, undefined)
       this.stops.push(stopped.catch(() => {}))
     }
     for (const wakeUp of [...this.wakeUps]) wakeUp()
@@ -160,7 +163,7 @@ class RepairRun {
    * this first waits for any earlier run to end, whichever client began it.
    */
   private async start(node: NodeRun): Promise<RepairProgress> {
-    const { partitions, keyspaces, wanted, full } = this.options
+    const { partitions, keyspaces, wanted, full, run } = this.options
     const params: RepairParams = {
       action: 'start',
       ...(partitions && { partitions }),
@@ -178,11 +181,11 @@ class RepairRun {
       node.isWaiting = false
       node.isOurs = true
       const begun = await this.ask(node, params)
-      // Another client's run may have started first. Accept the run that the node reports only if
-      // it could be ours: it has just begun, has at most `wanted` partitions, and is a full repair
-      // if we asked for one.
+      // Another client's run may have started first. Older nodes do not say whose run it is. Theirs
+      // counts as ours if it has just begun, has at most `wanted` partitions, and is full enough.
       const isEnough = !full || begun.full !== false
-      if (begun.done === 0 && begun.total <= wanted && isEnough) return begun
+      const isAlike = begun.done === 0 && begun.total <= wanted && isEnough
+      if (begun.run === undefined ? isAlike : begun.run === run) return begun
       node.isOurs = false
       await this.pause(POLL_MS_MAX)
     }
@@ -194,8 +197,8 @@ class RepairRun {
       this.report()
       await this.pause(backoffMs(polls, POLL_MS_MIN, POLL_MS_MAX))
       const progress = await this.poll(node)
-      const { total, done } = node.progress
-      if (progress.total !== total || progress.done < done) {
+      const { total, done, run } = node.progress
+      if (progress.run !== run || progress.total !== total || progress.done < done) {
         const reason = 'its run was cut short: the node was restarted or told to begin another run'
         node.failures = [{ node: address, reason, partitions: total - done }]
         return
@@ -218,8 +221,9 @@ class RepairRun {
   }
 
   private async ask({ address }: NodeRun, params: RepairParams): Promise<RepairProgress> {
-    const { timeoutMs } = this.options
-    return parseProgress(await this.ports.ask(address, params, timeoutMs, this.aborter.signal))
+    const { timeoutMs, run } = this.options
+    const { signal } = this.aborter
+    return parseProgress(await this.ports.ask(address, { ...params, run }, timeoutMs, signal))
   }
 
   /** Sleeps for `delayMs`. Rejects if the repair is ended meanwhile. */
@@ -287,6 +291,7 @@ export async function repairCluster(
     keyspaces,
     wanted,
     full,
+    run: session.ports.random.u32() + 1,
     timeoutMs,
     signal,
     onProgress,

@@ -34,7 +34,8 @@ export class FakeRepair {
   ) {
     node.script = (request) => {
       if (request.type !== MessageType.CALL || request.call.method !== 'repair') return false
-      const params = request.call.params as RepairParams
+      // Like a node of an earlier version, this one ignores whose run it is.
+      const { run: _, ...params } = request.call.params as RepairParams
       this.asked.push(params)
       if (!this.script(params, request)) request.result(this.serve(params))
       return true

@@ -11,6 +11,7 @@ import {
   FeatureLevel,
   featureLevelOf,
   invariant,
+  isCount,
   KEYSPACES_MAX,
   type RepairParams,
   type RepairProgress,
@@ -91,6 +92,8 @@ const EARLY_SHARE = 0.2
 const PAUSE_MS = 1
 /** A partition is overdue after this many intervals. Repair then catches up without pauses. */
 const OVERDUE_INTERVALS = 2
+/** So many of the users' repairs are remembered, so that each user can fetch the result. */
+const RUNS_MAX = 64
 
 export interface AntiEntropyOptions {
   readonly antiEntropy: boolean
@@ -161,6 +164,8 @@ export class AntiEntropy {
   private readonly keyspaces: KeyspaceLeads
   /** The repair that a user has asked for. */
   private manual = new ManualRepair([])
+  /** The latest repairs that had partitions, oldest first. */
+  private runs: readonly ManualRepair[] = []
   /** The partitions of `manual` that belong to keyspaces other than 0. */
   private manualBeyond: readonly number[] = []
   /** Cache of `dueOf`: nothing in `led` is due before `untilMs`, unless partitions get dirty. */
@@ -226,16 +231,19 @@ export class AntiEntropy {
 
   /** Serves the call `repair`. @throws CassioError CASSIO_INVALID. */
   command(params: unknown): RepairProgress {
-    const { action, partitions, full, keyspaces } = (params ?? {}) as Partial<RepairParams>
-    if (action === 'start') this.begin(partitions, full, keyspaces)
-    else if (action === 'stop') this.manual.stop()
+    const { action, partitions, full, keyspaces, run } = (params ?? {}) as Partial<RepairParams>
+    const id = isCount(run) ? run! : 0
+    const named = id === 0 ? undefined : this.runs.find((each) => each.run === id)
+    if (action === 'start') {
+      if (named === undefined) this.begin(id, partitions, full, keyspaces)
+    } else if (action === 'stop') (id === 0 ? this.manual : named)?.stop()
     else if (action !== 'progress') {
       throw new CassioError(
         'CASSIO_INVALID',
         "the action of a repair is 'start', 'progress', 'stop'",
       )
     }
-    return this.manual.progress()
+    return (named ?? this.manual).progress()
   }
 
   status(): RepairStatus {
@@ -301,7 +309,12 @@ export class AntiEntropy {
     state.doubtProofs()
   }
 
-  private begin(partitions: unknown, full: unknown = false, keyspaces: unknown = [0]): void {
+  private begin(
+    run: number,
+    partitions: unknown,
+    full: unknown = false,
+    keyspaces: unknown = [0],
+  ): void {
     if (typeof full !== 'boolean') throw new CassioError('CASSIO_INVALID', 'full is true or false')
     if (this.manual.running) return
     const { leadership } = this
@@ -315,7 +328,8 @@ export class AntiEntropy {
     named.sort((a, b) => a - b)
     const wanted = partitions ? named : named.flatMap((each) => leadership?.blockAt(each) ?? [])
     const led = leadership?.among(wanted).map(({ partition }) => partition) ?? []
-    this.manual = new ManualRepair(led, full)
+    this.manual = new ManualRepair(led, full, run)
+    if (led.length > 0) this.runs = [...this.runs, this.manual].slice(-RUNS_MAX)
     this.manualBeyond = led.filter((partition) => partition >= this.parts.state.cutoffs.blockSize)
     this.pause.wake()
   }

@@ -13,10 +13,14 @@ export class ManualRepair {
   private verified = 0
   private readonly failures = new Map<string, { node: string; reason: string; count: number }>()
 
-  /** @param isFull Whether to compare the cells that earlier repairs have proven equal, too. */
+  /**
+   * @param isFull Whether to compare the cells that earlier repairs have proven equal, too.
+   * @param run See `RepairParams.run`.
+   */
   constructor(
     partitions: readonly number[],
     readonly isFull = false,
+    readonly run = 0,
   ) {
     this.total = partitions.length
     this.pending = new Set(partitions)
@@ -57,6 +61,7 @@ export class ManualRepair {
     const { total, pending, verified, differed, cells, bytes, examined } = this
     invariant(verified + pending.size <= total, 'each partition of a repair is counted once')
     return {
+      run: this.run,
       running: this.running,
       total,
       done: total - pending.size,

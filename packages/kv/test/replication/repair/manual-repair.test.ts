@@ -26,3 +26,15 @@ test('repair: a session began before the user asked: its partitions are compared
     expect(compared.after.size).toBe(1_024)
   })
 })
+
+const BY_COMMAND = { partitionBits: 10, antiEntropy: false }
+
+test('repair: several are started at once: each compares its own partitions', async () => {
+  await withCluster({ nodes: 1, seed: 1, node: BY_COMMAND }, async (cluster) => {
+    const client = await connectClient(cluster)
+    const repairs = [[1], [2], [3, 4]].map((partitions) => client.repair({ partitions }))
+    const summaries = await cluster.run(Promise.all(repairs))
+    expect(summaries.map(({ verified }) => verified)).toEqual([1, 1, 2])
+    expect(cluster.node(0).counters.partitionsVerified).toBe(4)
+  })
+})
