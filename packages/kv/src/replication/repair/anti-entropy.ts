@@ -623,10 +623,11 @@ export class AntiEntropy {
       if (pause !== undefined) await pause()
       const outcomes = await new RepairSession(parts.own, plan, watch, parts.limits).run()
       if (pause !== undefined) await pause()
-      const wasStopped = isStopped()
       const times = this.timesFromNow()
+      // A failure that a stop or a new map may have caused does not count. It is tried again.
+      const isVoid = isStopped() || this.leadership!.view.map.epoch !== plan.epoch
       outcomes.forEach((outcome, i) => {
-        if (!wasStopped || outcome.state !== 'blocked') this.note(batch[i]!, outcome, manual, times)
+        if (!isVoid || outcome.state !== 'blocked') this.note(batch[i]!, outcome, manual, times)
       })
     } finally {
       this.active = false

@@ -38,3 +38,22 @@ test('repair: several are started at once: each compares its own partitions', as
     expect(cluster.node(0).counters.partitionsVerified).toBe(4)
   })
 })
+
+test('repair: a keyspace is dropped meanwhile: the repair succeeds', async () => {
+  await withCluster({ nodes: 2, seed: 1, node: BY_COMMAND }, async (cluster) => {
+    const client = await connectClient(cluster)
+    await cluster.run(client.keyspaces.create('gone', { replicationFactor: 2 }))
+    await cluster.advance(2_000)
+    const { run } = RepairSession.prototype
+    let dropped: Promise<unknown> | undefined
+    jest.spyOn(RepairSession.prototype, 'run').mockImplementation(async function (
+      this: RepairSession,
+    ) {
+      dropped ??= client.keyspaces.drop('gone')
+      await dropped
+      return run.call(this)
+    })
+    const summary = await cluster.run(client.repair({ partitions: [1_024, 1_025] }))
+    expect(summary).toMatchObject({ verified: 2, failures: [] })
+  })
+})
