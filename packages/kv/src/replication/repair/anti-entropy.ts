@@ -39,6 +39,8 @@ import type { Blocker, PartitionOutcome, Relays, SessionWatch } from './session-
  */
 const SESSION_MS_MAX = 8_000
 const SESSION_MS_MIN = 2_000
+/** A failed session may only have waited for a replica, so it shrinks batches only to this. */
+const FAILED_BATCH_MIN = 64
 /**
  * A full comparison reads all cells of a partition. The full comparisons of one session read about
  * this many bytes in total, unless a single partition is larger. Otherwise one session could take
@@ -140,6 +142,8 @@ interface Tried {
 /** One shared array, because there are thousands of partitions. */
 const NO_BLOCKERS: readonly Blocker[] = Object.freeze([])
 
+const byPartition = (a: LedPartition, b: LedPartition): number => a.partition - b.partition
+
 /**
  * Schedules anti-entropy repair, which keeps replicas equal. Each partition's comparison is led by
  * its first live replica, in the order of the placement's slots. A node compares each partition
@@ -174,6 +178,12 @@ export class AntiEntropy {
   private verified: { led: unknown; times: number; minMs: number; maxMs: number } | undefined
   private active = false
   private batchSize: number
+  /**
+   * Failed partitions are retried in sessions of their own, which take turns with the others and
+   * have their own size. Otherwise one replica that hangs would hold up all partitions.
+   */
+  private retrySize: number
+  private wasRetry = false
   private closed = false
   /** The total of all rests and pauses, as they were planned. */
   private sleptMs = 0
@@ -198,6 +208,7 @@ export class AntiEntropy {
       },
     })
     this.batchSize = parts.limits.sessionPartitions
+    this.retrySize = this.batchSize
     this.setBack = new ClockSetBack(parts.state.verifiedMs.reduce((a, b) => Math.max(a, b), 0))
   }
 
@@ -361,7 +372,7 @@ export class AntiEntropy {
   }
 
   private async loop(): Promise<void> {
-    const { options, limits, logger } = this.parts
+    const { options, logger } = this.parts
     // Waits first, so that hints can deliver the missing writes.
     await this.sleep(Math.min(options.repairLagMs, options.repairIntervalMs))
     while (!this.closed) {
@@ -380,6 +391,7 @@ export class AntiEntropy {
       const batch = this.next()
       if (batch.length === 0) continue
       for (const { partition } of batch) this.hurried.delete(partition)
+      this.wasRetry = this.isRetry(batch[0]!)
       const startedMs = this.parts.clock.monotonicMs()
       try {
         await this.session(batch, this.parts.served() > served)
@@ -388,11 +400,26 @@ export class AntiEntropy {
         this.postpone(batch, error as Error)
       }
       const tookMs = this.parts.clock.monotonicMs() - startedMs
-      if (tookMs > SESSION_MS_MAX) this.batchSize = Math.max(1, this.batchSize >>> 1)
-      else if (tookMs < SESSION_MS_MIN)
-        this.batchSize = Math.min(limits.sessionPartitions, this.batchSize * 2)
+      const sizeMin = batch.some((each) => this.hasFailed(each)) ? FAILED_BATCH_MIN : 1
+      if (this.wasRetry) this.retrySize = this.resized(this.retrySize, 1, tookMs)
+      else this.batchSize = this.resized(this.batchSize, sizeMin, tookMs)
       await this.restAfter(tookMs)
     }
+  }
+
+  private resized(size: number, sizeMin: number, tookMs: number): number {
+    if (tookMs > SESSION_MS_MAX) return Math.max(Math.min(size, sizeMin), size >>> 1)
+    return tookMs < SESSION_MS_MIN ? Math.min(this.parts.limits.sessionPartitions, size * 2) : size
+  }
+
+  /** Whether the last comparison failed although all replicas were live, as they still are. */
+  private hasFailed({ partition, absent }: LedPartition): boolean {
+    const tried = this.tried.get(partition)
+    return absent.length === 0 && tried?.complete === true && tried.blockers.length > 0
+  }
+
+  private isRetry(led: LedPartition): boolean {
+    return !this.manual.running && this.hasFailed(led)
   }
 
   /** Keeps repair within its share of the time, unless a user waits for it. */
@@ -425,12 +452,17 @@ export class AntiEntropy {
       due = all.filter(({ partition }) => this.manual.wants(partition))
     } else if (options.antiEntropy) due = this.dueOf(led)
     if (due.length === 0) return []
-    due = this.oldestFirst(due)
+    const retries = due.filter((each) => this.isRetry(each))
+    if (retries.length > 0 && (!this.wasRetry || retries.length === due.length)) {
+      retries.sort((a, b) => this.tried.get(a.partition)!.atMs - this.tried.get(b.partition)!.atMs)
+      return this.fewFull(retries.slice(0, this.retrySize)).sort(byPartition)
+    }
+    due = this.oldestFirst(due.filter((each) => !this.isRetry(each)))
     const complete = due[0]!.absent.length === 0
     const batch = this.batchOf(due.filter(({ absent }) => (absent.length === 0) === complete))
     const free = this.batchSize - batch.length
     if (free > 0 && this.isRoutine(batch)) batch.push(...this.soonDue(led, batch).slice(0, free))
-    return this.fewFull(batch).sort((a, b) => a.partition - b.partition)
+    return this.fewFull(batch).sort(byPartition)
   }
 
   /** Sorts by the last verification. Partitions share few such times, so only those are sorted. */

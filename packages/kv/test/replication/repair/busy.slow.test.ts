@@ -30,3 +30,15 @@ deepTest.each([false, true])(
     })
   },
 )
+
+deepTest('repair: the disk of one node hangs: partitions without it are still proven', async () => {
+  await withCluster({ nodes: 4, seed: 1, node }, async (cluster) => {
+    await cluster.advance(10_000)
+    cluster.machine(3).disk.faults.slowFactor = 10_000_000
+    await cluster.advance(120_000)
+    const before = cluster.node(0).counters.partitionsVerified
+    await cluster.advance(240_000)
+    expect(cluster.node(0).counters.partitionsVerified).toBeGreaterThan(before)
+    cluster.kill(3)
+  })
+})
