@@ -45,7 +45,10 @@ export function findClusterProblems(state: ClusterState): readonly Finding[] {
         kind: 'moving',
         node,
         message: `a change of members waits for it, with ${replicas} replicas to move: ${reason}`,
-        advice: 'cassio members shows how far the change is, cassio members --cancel undoes it.',
+        // The nodes that `--recover` has removed do not return, so the loss must be accepted.
+        advice:
+          state.loss?.advice ??
+          'cassio members shows how far the change is, cassio members --cancel undoes it.',
       }
     }),
   ]

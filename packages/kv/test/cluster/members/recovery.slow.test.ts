@@ -87,6 +87,20 @@ describe('recovery', () => {
     },
   )
 
+  it('recovery: a node was being added: the status advises only what can end the move', () =>
+    withCluster({ nodes: 3, seed: 1, node }, async (cluster) => {
+      const client = await connectClient(cluster)
+      const newcomer = await cluster.run(cluster.startNewcomer())
+      await cluster.advance(2_000)
+      await cluster.run(cluster.members.ask('change', { add: [cluster.contactPoints[newcomer]!] }))
+      for (const index of [1, 2]) cluster.kill(index)
+      await cluster.run(cluster.restart(0, { recover: true }))
+      await cluster.advance(RECOVERED_MS + 5_000)
+      const { problems } = await cluster.run(client.status(cluster.contactPoints[0]))
+      expect(problems!.map(({ kind }) => kind)).toContain('moving')
+      for (const { advice } of problems!) expect(advice).toContain('--rf 2 --accept-loss')
+    }))
+
   it('recovery: still in the settings when all lose power: no node is removed, no write is lost', async () => {
     await withCluster({ nodes: 3, seed: 3, node }, async (cluster) => {
       const client = await connectClient(cluster)
