@@ -408,7 +408,9 @@ export class DirectoryCheck {
     try {
       const { map } = await joining.find()
       if (!map.seats.includes(identity.nodeId)) {
-        throw new CassioError('CASSIO_IDENTITY', 'the cluster map does not know this node')
+        const message = `the cluster map does not know this node: it was removed, or --join names another cluster (${cause})`
+        const advice = `Move ${this.directory} away and keep it. Then start with an empty directory.`
+        throw new CassioError('CASSIO_IDENTITY', message, { advice })
       }
       // Two machines have one voter. If that is this node, no leader will answer.
       if (

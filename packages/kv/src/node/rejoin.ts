@@ -17,7 +17,8 @@ import {
 } from '../cluster/members/departure'
 import { Joining } from '../cluster/topology/joining'
 import { rememberCluster } from '../cluster/topology/known-cluster'
-import { readFoundedNode, readIdentity } from '../cluster/topology/node-identity'
+import { readIdentity } from '../cluster/topology/node-identity'
+import { findLostId, readIntactMap } from './lost-identity'
 import type { NodeParts } from './node-parts'
 import { SpareSpace } from './spare-space'
 
@@ -117,11 +118,12 @@ export async function eraseIfLeft(
     const bytes = await readRecord(disk, path)
     if (bytes === undefined) return
     const record = unpack(bytes) as LeftRecord
-    const isOwn = (await readIdentity(disk, directory))?.nodeId === record.nodeId
+    const lostId = await findLostId(disk, directory, settings.advertise)
+    const isOwn = (lostId ?? (await readIdentity(disk, directory))?.nodeId) === record.nodeId
     let { isErasing } = record
     if (isOwn && !isErasing) {
-      const map = (await readFoundedNode(directory, disk))?.map
-      if (map === undefined) throw keptError(directory, 'its cluster map is missing')
+      const map = await readIntactMap(disk, directory)
+      if (map === undefined) throw keptError(directory, 'its cluster map is missing or damaged')
       isErasing = await mayErase({ ...record, map }, settings, ports, tls)
       if (isErasing) {
         await spare.use(() => rememberCluster(disk, directory, map.clusterId))
