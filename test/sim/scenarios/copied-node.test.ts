@@ -6,7 +6,10 @@ const [SEED] = seeds(1) as [number]
 const ELSEWHERE = 'elsewhere.invalid:9000'
 
 /** Starts a copy of the last pod's directory on another machine. */
-function startCopy({ simulation, machines, addresses }: Pods): Promise<Node> {
+function startCopy(
+  { simulation, machines, addresses }: Pods,
+  onFatal = (_: Error) => {},
+): Promise<Node> {
   const { disk } = machines[2]!
   const machine = simulation.process('elsewhere', { host: 'elsewhere.invalid' })
   for (const path of disk.paths()) {
@@ -14,17 +17,19 @@ function startCopy({ simulation, machines, addresses }: Pods): Promise<Node> {
   }
   const { ports } = machine
   const options = { dataDirectory: '/data', partitionBits: 10, antiEntropy: false, ports }
-  return simulation.run(startNode({ ...options, join: addresses, listen: ELSEWHERE, onFatal() {} }))
+  return simulation.run(startNode({ ...options, join: addresses, listen: ELSEWHERE, onFatal }))
 }
 
-test(`scenario: a copy of a running node starts: the original stays (seed ${SEED})`, async () => {
+test(`scenario: a copy of a running node starts: the original stays, and the copy stops (seed ${SEED})`, async () => {
   const pods = await Pods.install(SEED, 3)
-  const copy = await startCopy(pods)
+  const reasons: string[] = []
+  await startCopy(pods, ({ message }) => reasons.push(message))
   await pods.simulation.advance(5_000)
   pods.simulation.resetConnections('pod-0', 'pod-2')
   await pods.simulation.advance(3_000)
   expect(pods.nodes.map((node) => node?.sees(pods.addresses))).toEqual([true, true, true])
-  expect(copy.unreadiness('QUORUM')).toBeDefined()
+  await pods.until(() => reasons.length > 0)
+  expect(reasons).toEqual([expect.stringContaining('have the same node id')])
 })
 
 test(`scenario: a machine vanishes, and its node returns elsewhere: it is used although the map cannot change (seed ${SEED})`, async () => {

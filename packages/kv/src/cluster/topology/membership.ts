@@ -39,6 +39,8 @@ import { Seeds } from './seeds'
 const BEATS_TO_SEEDS = 25
 /** A member may return at another address once its link has been silent for this many pings. */
 const SUCCESSOR_PINGS = 2
+/** The end of the refusal in `checkSuccessor`, by which the refused node recognises it. */
+const COPY_TEXT = 'still runs, one data directory is a copy of the other'
 
 export interface MembershipOwner {
   /** A cluster map is known and durable. Called for the first one, and for each newer one. */
@@ -89,6 +91,8 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
   private readonly foundLinks = new Set<PeerLink>()
   /** The addresses that have called `onStranger` since the last change of the links. */
   private readonly strangers = new Set<string>()
+  /** Since when each peer has refused this node at every attempt, because of an earlier start. */
+  private readonly copySinceMs = new WeakMap<PeerLink, number>()
   private lonelyBeats = 0
   private isDialling = false
   private closed = false
@@ -334,6 +338,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
       return
     }
     this.complaints.delete(peer)
+    this.copySinceMs.delete(peer)
     // The other lanes of this machine may come from the same old copy of its disk.
     const sharesDisk = this.view?.isOnOwnMachine(peer.member) && !this.view.isOneMachine
     if (!sharesDisk) this.identity.diskMark.onAdmitted()
@@ -379,7 +384,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     throw new CassioError(
       'CASSIO_IDENTITY',
       `${address} and ${known.name} have the same node id ${nodeId}; ` +
-        `if ${known.name} still runs, one data directory is a copy of the other`,
+        `if ${known.name} ${COPY_TEXT}`,
     )
   }
 
@@ -418,8 +423,24 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     const { lastError } = peer
     // These codes mean that this node was removed while away, or that its disk is an old copy.
     const isFatal = lastError?.code === 'CASSIO_REFUSED' || lastError?.code === 'CASSIO_CORRUPT'
-    if (isFatal && !this.closed) this.owner.onFatal(lastError)
+    if ((isFatal || this.isCopy(peer)) && !this.closed) this.owner.onFatal(lastError!)
     this.complain(peer, 'peer not reached', lastError)
+  }
+
+  /**
+   * Whether a peer has heard an earlier start of this node for longer than a dead link lasts. A
+   * copy must stop, or it would take the original's place when that restarts.
+   */
+  private isCopy(peer: PeerLink): boolean {
+    if (peer.lastError?.message.endsWith(COPY_TEXT) !== true) {
+      this.copySinceMs.delete(peer)
+      return false
+    }
+    const { nowMs } = this.ports.time
+    const sinceMs = this.copySinceMs.get(peer) ?? nowMs
+    this.copySinceMs.set(peer, sinceMs)
+    const { silenceMaxMs, handshakeTimeoutMs } = this.settings
+    return this.lonelyBeats > 0 && nowMs - sinceMs > Math.max(silenceMaxMs, 2 * handshakeTimeoutMs)
   }
 
   /**
