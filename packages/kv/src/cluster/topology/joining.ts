@@ -183,6 +183,7 @@ export class Joining implements PeerLinkOwner {
     if (!this.links.some(({ open }) => open)) await this.rest.sleep(PAUSE_MS)
     for (let loggedReason = ''; ; ) {
       let failure: CassioError | undefined
+      let refusal: CassioError | undefined
       for (const link of this.links) {
         try {
           if (method === 'join' && link.open && link.mapFormat < CHANGING_FORMAT)
@@ -193,8 +194,13 @@ export class Joining implements PeerLinkOwner {
           failure = error as CassioError
         }
         if (this.closed) throw new CassioError('CASSIO_CLOSED', 'the node was stopped')
-        if (isRejected(failure.code) || refusesConnection(failure.code)) throw failure
+        if (refusesConnection(failure.code) && !link.open) refusal ??= failure
+        else if (isRejected(failure.code) || refusesConnection(failure.code)) throw failure
       }
+      // One address may belong to another cluster by now, so its refusal counts only if no other
+      // address can still answer.
+      const mayAnswer = this.links.some(({ lastError }) => lastError === undefined)
+      if (refusal !== undefined && !mayAnswer) throw refusal
       const reason = failure?.message ?? 'not reached yet'
       // A founding member usually finds no existing cluster, so that deserves no warning.
       const level = method === 'map' && this.settings.members.length > 0 ? 'info' : 'warn'
