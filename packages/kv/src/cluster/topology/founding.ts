@@ -101,13 +101,16 @@ export class Founding {
   /** Call it when a link has opened or closed. */
   onLinkChanged(peer: PeerLink): void {
     if (this.isOver) return
+    // That founder may return with another id or other settings.
+    if (!peer.open) this.core.onView(peer.name, {})
     this.describe()
     if (!this.announce()) this.send([peer])
   }
 
   /** Handles the message of another founder. */
   onMessage(from: string, message: Partial<FoundingMessage> | null): void {
-    if (this.isOver) return
+    // A complete view is final, so none is gathered during the guard's wait. The others repeat.
+    if (this.isOver || !this.guard.mayFound) return
     this.core.onView(from, message?.view, message?.digest)
     this.announce()
     void this.foundIfAgreed()
