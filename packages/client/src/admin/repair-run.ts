@@ -279,6 +279,9 @@ export async function repairCluster(
   if (typeof full !== 'boolean') throw new TypeError('full must be true or false')
   session.dispatcher()
   await session.connecting
+  // An idle client's map may lack keyspaces and members. If no node answers, the run reports that.
+  const fetching = session.maps().fetch(timeoutMs, signal)
+  await fetching.catch(() => {})
   const { map } = session.view()
   const { members, partitionBits } = map
   const partitions = partitionsOf(options, partitionCountOf(map))

@@ -98,7 +98,10 @@ export function summaryOf(shares: readonly RepairShare[], wanted: number): Repai
   if (ledPartitions >= wanted) return { ...counts, failures }
   const absent = shares.filter((share) => share.failures.length > 0)
   const node = absent.map(({ address }) => address).join(', ') || 'no node'
-  const reason = 'no node that was reached leads the partition now'
+  const reason =
+    absent.length > 0
+      ? 'no node that was reached leads the partition now'
+      : 'the partition is moving, has just got another leader, or its keyspace was purged'
   return {
     ...counts,
     failures: [...failures, { node, reason, partitions: wanted - ledPartitions }],

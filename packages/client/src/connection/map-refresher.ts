@@ -143,7 +143,8 @@ export class MapRefresher {
     this.retry = this.ports.timers.after(pauseMs, () => this.refresh())
   }
 
-  private async fetch(
+  /** Fetches the map that any one node has. */
+  async fetch(
     timeoutMs: number,
     signal: AbortSignal | undefined,
     wantsLatest = false,
