@@ -448,7 +448,8 @@ export class AntiEntropy {
       this.manualBeyond = this.manualBeyond.filter((partition) => this.manual.wants(partition))
       const first = led.filter(({ partition }) => partition < blockSize)
       const all = [...first, ...this.leadership!.among(this.manualBeyond, isUsurper)]
-      this.manual.keepOnly(new Set(all.map(({ partition }) => partition)), own.name)
+      const kept = new Set(all.map(({ partition }) => partition))
+      this.manual.keepOnly(kept, own.name, this.leadership!.view)
       due = all.filter(({ partition }) => this.manual.wants(partition))
     } else if (options.antiEntropy) due = this.dueOf(led)
     if (due.length === 0) return []
@@ -650,16 +651,24 @@ export class AntiEntropy {
     parts.counters.repairSessions += 1
     const startedMs = parts.clock.monotonicMs() - this.sleptMs
     const isStopped = () => this.closed || manual?.running === false
-    const watch = { ...this.watchOf(isStopped), pause }
+    let awaitsMapUntilMs = 0
+    const onStaleMap = () => {
+      if (manual !== undefined) awaitsMapUntilMs = parts.clock.monotonicMs() + RETRY_MS
+    }
+    const watch = { ...this.watchOf(isStopped), pause, onStaleMap }
     try {
       if (pause !== undefined) await pause()
       const outcomes = await new RepairSession(parts.own, plan, watch, parts.limits).run()
       if (pause !== undefined) await pause()
-      const times = this.timesFromNow()
       // A failure that a stop or a new map may have caused does not count. It is tried again.
-      const isVoid = isStopped() || this.leadership!.view.map.epoch !== plan.epoch
+      const isVoid = () => isStopped() || this.leadership!.view.map.epoch !== plan.epoch
+      // A replica may have got the new map before this node.
+      while (!isVoid() && parts.clock.monotonicMs() < awaitsMapUntilMs) {
+        await this.sleep(POLL_INTERVAL_MS)
+      }
+      const times = this.timesFromNow()
       outcomes.forEach((outcome, i) => {
-        if (!isVoid || outcome.state !== 'blocked') this.note(batch[i]!, outcome, manual, times)
+        if (!isVoid() || outcome.state !== 'blocked') this.note(batch[i]!, outcome, manual, times)
       })
     } finally {
       this.active = false

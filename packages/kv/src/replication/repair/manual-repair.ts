@@ -1,4 +1,5 @@
 import { invariant, type RepairProgress } from '@cassiopeia/protocol'
+import type { ClusterView } from '../../cluster/topology/cluster-view'
 import type { Blocker } from './session-plan'
 
 /** A repair that a user has started: its partitions, and its progress. */
@@ -34,11 +35,17 @@ export class ManualRepair {
     return this.pending.has(partition)
   }
 
-  /** Gives up the pending partitions outside `partitions`, the set that this node still leads. */
-  keepOnly(partitions: ReadonlySet<number>, node: string): void {
-    const blockers = [{ node, reason: 'another node leads the partition now' }]
+  /**
+   * Gives up the pending partitions outside `partitions`, the set that this node still leads. Those
+   * of a purged keyspace have no replicas that could differ, so they count as verified.
+   */
+  keepOnly(partitions: ReadonlySet<number>, node: string, view: ClusterView): void {
     for (const partition of [...this.pending]) {
-      if (!partitions.has(partition)) this.done(partition, false, blockers)
+      if (partitions.has(partition)) continue
+      const { holders, move } = view.rowOf(partition)
+      const reason = move ? 'the partition is moving' : 'another node leads the partition now'
+      const isPurged = holders.length === 0 && move === undefined
+      this.done(partition, isPurged, isPurged ? [] : [{ node, reason }])
     }
   }
 

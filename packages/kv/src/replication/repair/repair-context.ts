@@ -79,6 +79,7 @@ export class RepairContext {
       await ask(participant, mine)
     } catch (error) {
       if (!(error instanceof CassioError)) throw error
+      if (error.code === 'CASSIO_STALE_MAP') this.watch.onStaleMap?.()
       for (const work of mine) this.block(work, participant, error.message)
     }
   }

@@ -83,6 +83,8 @@ export interface SessionWatch {
   onOvertaken?(keys: number): void
   /** Counts the versions of keys that were hashed, or compared one by one. */
   onCompared?(keys: number): void
+  /** Called when a replica refuses a call because it has another cluster map. */
+  onStaleMap?(): void
   /** Called between pages of digests; may delay the session. @returns false to stop it. */
   mayContinue?(): Promise<boolean>
   /** If present, the session works in short steps, and waits for this between them. */

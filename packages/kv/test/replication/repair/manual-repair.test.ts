@@ -1,3 +1,5 @@
+import { CassioError } from '@cassiopeia/protocol'
+import { LocalRepairPeer } from '../../../src/replication/repair/local-repair-peer'
 import { RepairSession } from '../../../src/replication/repair/repair-session'
 import { connectClient, withCluster } from '../../node/support'
 
@@ -55,5 +57,41 @@ test('repair: a keyspace is dropped meanwhile: the repair succeeds', async () =>
     })
     const summary = await cluster.run(client.repair({ partitions: [1_024, 1_025] }))
     expect(summary).toMatchObject({ verified: 2, failures: [] })
+  })
+})
+
+test('repair: a replica has a new map before the leader: the comparison is repeated', async () => {
+  await withCluster({ nodes: 1, seed: 1, node: BY_COMMAND }, async (cluster) => {
+    const client = await connectClient(cluster)
+    const stale = new CassioError('CASSIO_STALE_MAP', 'partition 1 has other replicas')
+    jest.spyOn(LocalRepairPeer.prototype, 'begin').mockRejectedValueOnce(stale)
+    const repair = client.repair({ partitions: [1] })
+    await cluster.advance(200)
+    await cluster.run(client.keyspaces.create('new'))
+    expect(await cluster.run(repair)).toMatchObject({ verified: 1, failures: [] })
+  })
+})
+
+test('repair: a keyspace is purged meanwhile: its partitions are no failures', async () => {
+  await withCluster({ nodes: 1, seed: 1, node: BY_COMMAND }, async (cluster) => {
+    const client = await connectClient(cluster)
+    await cluster.run(client.keyspaces.create('gone'))
+    const { run } = RepairSession.prototype
+    jest.spyOn(RepairSession.prototype, 'run').mockImplementationOnce(async function (
+      this: RepairSession,
+    ) {
+      await client.keyspaces.drop('gone', { purge: true })
+      return run.call(this)
+    })
+    const summary = await cluster.run(client.repair({ partitions: [1_024] }))
+    expect(summary).toMatchObject({ total: 1, verified: 1, failures: [] })
+  })
+})
+
+test('repair: another client has created a keyspace: it is repaired too', async () => {
+  await withCluster({ nodes: 1, seed: 1, node: BY_COMMAND }, async (cluster) => {
+    const [idle, creator] = [await connectClient(cluster), await connectClient(cluster)]
+    await cluster.run(creator.keyspaces.create('new'))
+    expect(await cluster.run(idle.repair())).toMatchObject({ total: 2_048, verified: 2_048 })
   })
 })
