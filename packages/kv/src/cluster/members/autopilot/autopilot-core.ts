@@ -38,6 +38,7 @@ import { asMachines, isAwaited, type ObservedMachine, PATIENCE_MS, replacementOf
 export const STABLE_MS = 10_000
 /** A longer gap between two calls, which come twice a second, means that the leader was paused. */
 const PAUSE_MS = 3_000
+const STARTING = 'not all of its lanes answer'
 
 export interface AutopilotFacts {
   /** By the monotonic clock. */
@@ -93,10 +94,14 @@ export class AutopilotCore {
     const ready = asking.filter(({ lacksLanes }) => !lacksLanes)
     this.deadMs = carryOver(this.deadMs, dead, (ms) => (ms === undefined ? 0 : ms + passedMs))
     this.readyMs = carryOver(this.readyMs, ready, (ms) => ms ?? nowMs)
-    const isTaken = ({ address }: Machine) =>
-      asking.some((each) => each.address === address && !each.isHeld)
-    const removable = dead.filter((each) => each.role === 'joined' || !isTaken(each))
     const shares = this.shares(machines, asking, facts)
+    // A successor that cannot get the replicas must not keep the others from restoring them.
+    const isTaken = ({ address }: Machine) =>
+      shares.some(
+        ({ nodes, request, obstacle }) =>
+          nodes.includes(address) && (request ? !facts.isRefused(request) : obstacle === STARTING),
+      )
+    const removable = dead.filter((each) => each.role === 'joined' || !isTaken(each))
     return [...shares, ...this.removals(map, machines, removable, outage)]
   }
 
@@ -187,7 +192,7 @@ export class AutopilotCore {
       if (hasData(machine) && (!isHeir || machine.role === 'draining')) continue
       const refusal = this.whyNoShare(machine, machines)
       const isStarting = refusal === undefined && (isAwaited(machine) || machine.lacksLanes)
-      const obstacle = isStarting ? 'not all of its lanes answer' : refusal
+      const obstacle = isStarting ? STARTING : refusal
       areMoreComing ||= isStarting && !isHeir
       if (obstacle !== undefined)
         blocked.push(waiting(isHeir ? 'replace' : 'add', machine, obstacle))

@@ -118,13 +118,13 @@ test.each<[string, string, Period[], unknown[]]>([
     'it returns in another rack',
     `${FOUR} d'+/east/2`,
     [{ s: 90, down: 'd' }],
-    [no('replace d:1: it is in east/2, and the member was in east/r')],
+    [no('replace d:1: it is in east/2, and the member was in east/r'), 'remove:d in 0'],
   ],
   [
     'it returns in another datacenter',
     `${FOUR} d'+/west/r`,
     [{ s: 10, down: 'd' }],
-    [no('replace d:1: .* Start it empty with --datacenter east --rack r$')],
+    [no('replace d:1: .* Start it empty with --datacenter east --rack r$'), 'remove:d in 50'],
   ],
   [
     'a draining node returns empty',
