@@ -9,6 +9,8 @@ import type { PartitionStates } from './partition-states'
 import type { SilentDatacenters } from './silent-datacenters'
 
 export interface SeenMember {
+  /** Present if another member has the same address, which then does not name this one. */
+  readonly shortId?: string | undefined
   readonly address: string
   readonly isAlive: boolean
   readonly isConnected: boolean
@@ -104,7 +106,7 @@ function adviceOn({ names, command }: SilentDatacenters): string {
 }
 
 function nodeDown(
-  { address, isConnected, lane }: SeenMember,
+  { address, isConnected, lane, shortId }: SeenMember,
   silence?: SilentDatacenters,
 ): Finding {
   if (lane !== undefined) {
@@ -131,7 +133,7 @@ function nodeDown(
     advice: isDatacenterOutage
       ? adviceOn(silence)
       : 'Start it again. If its data is lost, start it empty with --join and --add, ' +
-        `or start a new node and type: cassio members --replace ${address}=NEW`,
+        `or start a new node and type: cassio members --replace ${shortId ?? address}=NEW`,
   }
 }
 

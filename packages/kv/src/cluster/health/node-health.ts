@@ -119,7 +119,11 @@ export class NodeHealth {
       const peer = view.peers[seat]
       const isSelf = seat === view.ownIndex
       const member = view.memberAt(seat)!
+      const isTwin = (other: typeof member) =>
+        other.id !== member.id && other.address === member.address
       return {
+        shortId:
+          !view.isLive(seat) && view.map.members.some(isTwin) ? member.id.slice(0, 8) : undefined,
         address: view.addressOf(seat),
         isAlive: view.isLive(seat),
         isConnected: isSelf || peer?.isUsable === true,

@@ -32,7 +32,7 @@ export function hostAt(view: ClusterView, seat: number, kind: HostKind): DriverH
  * is down may have an outdated address, and a lost machine may have a successor with fewer lanes.
  */
 export function hostsOf(view: ClusterView, kind: HostKind): DriverHost[] {
-  const seats = view.everyone.filter((seat) => !view.isSuperseded(seat))
+  const seats = view.everyone.filter((seat) => view.isLive(seat) || !view.isSuperseded(seat))
   const hosts = seats.map((seat) => hostAt(view, seat, kind))
   return distinct(distinct(hosts, 'id'), 'address')
 }

@@ -3,6 +3,8 @@ import {
   CassioError,
   type ClusterMap,
   type ClusterMember,
+  FeatureLevel,
+  featureLevelOf,
   laneAddress,
   type MemberPhase,
   type MembersRequest,
@@ -131,8 +133,10 @@ class MembersDraft {
     // A node that was lost before it had data has no partitions to hand over: its replacement gets
     // a share of its own.
     if (hasData(leaver)) this.heirs.set(heir.id, leaver.id)
-    if (isRunning) this.setPhase(leaver.lanes, 'draining')
-    else this.removeDead(leaver.lanes)
+    if (isRunning) {
+      this.setPhase(leaver.lanes, 'draining')
+      this.holdOthersAt(leaver)
+    } else this.removeDead(leaver.lanes)
   }
 
   add(name: string): void {
@@ -159,6 +163,7 @@ class MembersDraft {
         throw refuse(`${subject} is being drained already; to keep it after all, use --add`)
       }
       this.setPhase(leaving, 'draining')
+      if (leaving === lanes && hasData(machine)) this.holdOthersAt(machine)
     }
   }
 
@@ -279,6 +284,15 @@ class MembersDraft {
     }
   }
 
+  /** Members without data at a drained address would otherwise let `--add` undo the drain. */
+  private holdOthersAt({ address }: NamedMachine): void {
+    if (featureLevelOf(this.map) < FeatureLevel.autopilot) return
+    for (const member of this.members.values()) {
+      if (member.phase !== 'joined' || machineAddress(member) !== address) continue
+      this.members.set(member.id, { ...member, isHeld: true })
+    }
+  }
+
   private removeDead(members: readonly ClusterMember[]): void {
     for (const { id } of members) {
       this.members.delete(id)
@@ -289,10 +303,11 @@ class MembersDraft {
   private readonly answers = (member: ClusterMember): boolean =>
     this.facts.isLive(this.map.seats.indexOf(member.id))
 
-  /** Whether no other machine has since joined at this one's address. */
+  /** Whether this machine answers at its address; if none does, whether it joined there last. */
   private readonly ownsAddress: MachineTest = ({ id, address }) => {
     const { members, seats } = this.map
-    const rivals = members.filter((member) => machineAddress(member) === address)
+    const all = members.filter((member) => machineAddress(member) === address)
+    const rivals = all.some(this.answers) ? all.filter(this.answers) : all
     const last = rivals.reduce((a, b) => (seats.indexOf(a.id) > seats.indexOf(b.id) ? a : b))
     return machineOf(last) === id
   }

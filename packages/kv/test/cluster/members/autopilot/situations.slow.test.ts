@@ -2,6 +2,7 @@ import type { ClusterMap } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '@cassiopeia/server'
 import { deepTest } from '../../../../../../test/tiers'
 import { editKeyspace } from '../../../../../server/test/protocols/keyspace-support'
+import { hostsOf } from '../../../../../tables/src/cql/system/driver-hosts'
 import { isMoving } from '../../../../src/cluster/members/move-watch'
 import { LaneCluster } from '../../../lanes/lane-cluster'
 import { connectClient, withCluster } from '../../../node/support'
@@ -198,16 +199,69 @@ deepTest('autopilot: the replacement in one datacenter is refused: that in anoth
 test('members: a member is back after an empty node had its address: it is not taken for dead', () =>
   withCluster({ nodes: 3, node: { ...node, replicationFactor: 2 }, tuning }, async (cluster) => {
     const [id, address] = [cluster.node(2).nodeId, cluster.contactPoints[2]!]
-    await cluster.run(cluster.startNewcomer())
-    for (const index of [2, 3]) cluster.kill(index)
-    cluster.readdress(3, address)
-    await cluster.run(cluster.restart(3))
-    await untilRoles(cluster, '1 2 3 3j')
-    cluster.kill(3)
-    await cluster.run(cluster.restart(2))
-    await cluster.advance(5_000)
+    await leaveTwin(cluster)
     const removal = cluster.members.ask('plan', { remove: [id] })
     await expect(cluster.run(removal)).rejects.toThrow('answers: drain it instead')
     await cluster.run(cluster.members.change({ remove: [address] }))
     expect(rolesOf(cluster)).toBe('1 2 3')
   }))
+
+/** Leaves a dead member without data at the address of node 2, which then runs again. */
+async function leaveTwin(cluster: SimulatedCluster): Promise<void> {
+  await cluster.run(cluster.startNewcomer())
+  for (const index of [2, 3]) cluster.kill(index)
+  cluster.readdress(3, cluster.contactPoints[2]!)
+  await cluster.run(cluster.restart(3))
+  await untilRoles(cluster, '1 2 3 3j')
+  cluster.kill(3)
+  await cluster.run(cluster.restart(2))
+  await cluster.advance(5_000)
+}
+
+deepTest('members: a dead member had the same address: the address means the running one', () =>
+  withCluster({ nodes: 3, node: { ...node, replicationFactor: 2 }, tuning }, async (cluster) => {
+    await leaveTwin(cluster)
+    const address = cluster.contactPoints[2]!
+    const addition = cluster.members.ask('plan', { add: [address] })
+    await expect(cluster.run(addition)).rejects.toThrow('has its share already')
+    const { members, problems } = cluster.node(0).reports.status()
+    const { id } = members.find(({ state }) => state !== 'alive')!
+    expect(JSON.stringify(problems)).toContain(`--replace ${id.slice(0, 8)}=NEW`)
+    const hosts = hostsOf(cluster.node(0).coordinator.shared.view!, 'lanes')
+    expect(hosts.map(({ isLive }) => isLive)).toEqual([true, true, true])
+  }),
+)
+
+deepTest.each(['rack', 'disk'])(
+  'autopilot: a node returns empty with the wrong %s: the dead member is removed in time',
+  (fault) =>
+    withCluster({ nodes: 4, node, tuning }, async (cluster) => {
+      const expectKeys = await fill(cluster)
+      const { nodeId } = cluster.node(3)
+      wipe(cluster, 3)
+      if (fault === 'disk') cluster.machine(3).disk.freeBytes = () => 100_000
+      await cluster.run(cluster.restart(3, { ...ADD, ...(fault === 'rack' && { rack: 'other' }) }))
+      await untilObstacle(cluster, /obstacle/)
+      await removeDead(cluster)
+      await until(cluster, () => mapOf(cluster).removed.some(({ id }) => id === nodeId))
+      await until(cluster, () => !isMoving(mapOf(cluster)))
+      await expectKeys()
+    }),
+)
+
+deepTest(
+  'autopilot: a node once failed to start, and is drained later: --add does not undo it',
+  () =>
+    withCluster({ nodes: 3, node, tuning }, async (cluster) => {
+      await cluster.run(cluster.startNewcomer(ADD))
+      wipe(cluster, 3)
+      await cluster.run(cluster.restart(3, ADD))
+      await untilRoles(cluster, '1 2 3 4 4j')
+      await cluster.run(cluster.members.begin({ drain: [cluster.contactPoints[3]!] }))
+      await untilRoles(cluster, '1 2 3 4j')
+      if (cluster.isRunning(3)) cluster.kill(3)
+      cluster.machine(3).disk.wipe()
+      await cluster.run(cluster.restart(3, ADD))
+      await untilObstacle(cluster, /an operator has drained/)
+    }),
+)
