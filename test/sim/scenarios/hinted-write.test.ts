@@ -11,6 +11,8 @@ interface Case {
   /** With four nodes, the write's coordinator is no replica. */
   readonly nodes: 3 | 4
   readonly restarts?: boolean
+  /** Whether hints for a node that is cut off have used up their space before the write. */
+  readonly isCrowded?: boolean
   readonly read: (client: CassioClient) => Promise<unknown>
 }
 
@@ -23,7 +25,11 @@ const scan: Case['read'] = async (client) => {
 }
 
 /** Leaves the write 'new' only in hints. @returns the write's coordinator. */
-async function stage(cluster: SimulatedCluster, client: CassioClient): Promise<number> {
+async function stage(
+  cluster: SimulatedCluster,
+  client: CassioClient,
+  isCrowded = false,
+): Promise<number> {
   const { contactPoints } = cluster
   const replicas = client.where('k').replicas.map(({ address }) => contactPoints.indexOf(address))
   const [a, b, c] = replicas as [number, number, number]
@@ -43,6 +49,7 @@ async function stage(cluster: SimulatedCluster, client: CassioClient): Promise<n
   split([a, c, coordinator], [b])
   await cluster.advance(12_000)
   await cluster.run(writer.set('k', 'old'))
+  for (let i = 0; isCrowded && i < 60; i += 1) await cluster.run(writer.set('filler', i))
   await cluster.advance(6_000)
   const timestamp = Math.floor(cluster.clientPorts().clock.wallMs()) - 7_000
 
@@ -58,13 +65,14 @@ async function stage(cluster: SimulatedCluster, client: CassioClient): Promise<n
 
 test.each<[string, Case]>([
   ['a get', { nodes: 3, read: get }],
+  ['other hints are at their limit: a get', { nodes: 3, isCrowded: true, read: get }],
   ['a scan', { nodes: 3, read: scan }],
   ['its coordinator is no replica, and restarts: a get', { nodes: 4, restarts: true, read: get }],
 ])('scenario: only hints have a write at ONE: %s at ALL returns it', (_, { nodes, ...rest }) => {
-  const node = { partitionBits: 10, antiEntropy: false, repairLagMs: 60_000 }
+  const node = { partitionBits: 10, antiEntropy: false, repairLagMs: 60_000, hintBytesMax: 4_096 }
   return withCluster({ nodes, seed: 7, node }, async (cluster) => {
     const client = await connectClient(cluster)
-    const coordinator = await stage(cluster, client)
+    const coordinator = await stage(cluster, client, rest.isCrowded)
     if (rest.restarts) await cluster.run(cluster.restart(coordinator))
     const { carrier, hints } = partsOf(cluster, coordinator)
     const delay = jest.spyOn(carrier, 'isLive').mockReturnValue(false)

@@ -18,6 +18,11 @@ const TICK_MS = 250
  * this node's datacenter.
  */
 const REMOTE_SHARE = 3 / 4
+/**
+ * Hints for other nodes may fill only this share. The rest is kept for this node's own hints,
+ * because repair cannot make up for their loss: see `HintedWrites`.
+ */
+const OTHERS_SHARE = 7 / 8
 
 export interface HintServicePorts {
   readonly disk: Disk
@@ -109,6 +114,11 @@ class HintService implements Hints {
     const isCrowded = this.bytes > this.settings.hintBytesMax * REMOTE_SHARE
     if (isCrowded && this.owner.isRemote?.(memberId) === true) {
       this.ledger.onDropped(partition, 'the hints for other datacenters are at their limit')
+      return
+    }
+    const isFull = this.bytes > this.settings.hintBytesMax * OTHERS_SHARE
+    if (isFull && this.owner.isOther?.(memberId) === true) {
+      this.ledger.onDropped(partition, 'the hints for other nodes are at their limit')
       return
     }
     member.writer.keep(partition, cell, at, rest)

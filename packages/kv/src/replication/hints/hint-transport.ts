@@ -77,6 +77,10 @@ export class HintTransport implements HintOwner {
     return member < 0 || this.view.isRemote(member)
   }
 
+  isOther(memberId: string): boolean {
+    return memberId !== this.view?.map.seats[this.view.ownIndex]
+  }
+
   addressOf(memberId: string): string | undefined {
     const name = this.datacenterOf(memberId)
     if (name !== undefined) return `datacenter ${name}`

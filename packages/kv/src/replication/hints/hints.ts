@@ -72,6 +72,8 @@ export interface HintOwner {
   isLive(memberId: string): boolean
   /** Whether the member is in another datacenter. Default: false. */
   isRemote?(memberId: string): boolean
+  /** Whether the member is not this node. Default: false. */
+  isOther?(memberId: string): boolean
   /** Whether this node's disk is full except for its reserve, which hints must not use. */
   readonly isDiskFull: boolean
   /** HOST:PORT, for `status`; undefined if the member is unknown. */
