@@ -269,6 +269,7 @@ export async function repairCluster(
   caller: Caller,
   defaultMs: number,
   options: RepairOptions,
+  mayRepeat = true,
 ): Promise<RepairSummary> {
   const { session } = caller
   checkNames(options, OptionNames.repair)
@@ -309,5 +310,12 @@ export async function repairCluster(
     },
     isClosed: () => session.isClosed,
   })
-  return run.run()
+  const summary = await run.run()
+  if (!mayRepeat || partitions || !keyspaces || summary.failures.length === 0) return summary
+  // No node leads the partitions of a keyspace that was purged while the repair waited for its turn.
+  const refetching = session.maps().fetch(timeoutMs, signal)
+  await refetching.catch(() => {})
+  const kept = session.view().map.keyspaces?.map(({ id }) => id)
+  const isPurged = map.keyspaces!.some(({ id }) => !kept?.includes(id))
+  return isPurged ? repairCluster(caller, defaultMs, options, false) : summary
 }

@@ -95,3 +95,22 @@ test('repair: another client has created a keyspace: it is repaired too', async 
     expect(await cluster.run(idle.repair())).toMatchObject({ total: 2_048, verified: 2_048 })
   })
 })
+
+test('repair: a keyspace is purged while a repair waits for another: both succeed', async () => {
+  await withCluster({ nodes: 1, seed: 1, node: BY_COMMAND }, async (cluster) => {
+    const client = await connectClient(cluster)
+    await cluster.run(client.keyspaces.create('gone'))
+    const { run } = RepairSession.prototype
+    let waiting: ReturnType<typeof client.repair> | undefined
+    jest.spyOn(RepairSession.prototype, 'run').mockImplementationOnce(async function (
+      this: RepairSession,
+    ) {
+      waiting = client.repair()
+      await cluster.simulation.sleep(100)
+      await client.keyspaces.drop('gone', { purge: true })
+      return run.call(this)
+    })
+    expect(await cluster.run(client.repair({ partitions: [1] }))).toMatchObject({ failures: [] })
+    expect(await cluster.run(waiting!)).toMatchObject({ verified: 1_024, failures: [] })
+  })
+})
