@@ -1,7 +1,7 @@
 import { SetAside } from '../../../packages/kv/src/node/set-aside'
 import { deepTest } from '../../tiers'
 import { copyOf, damageFile, putBack } from './damages'
-import { expectRest, lose } from './operator'
+import { expectRest, expectWhole, fill, lose, options } from './operator'
 import { Scene } from './scene'
 
 const newestSegment = (scene: Scene) =>
@@ -187,6 +187,29 @@ test('an acceptance that the repair has not needed is removed, so it covers no l
     await expectRest(scene)
     expect(scene.disk.paths()).not.toContain('/data/accept-damage')
   }))
+
+test('a healthy node removes an acceptance without a restart', () =>
+  Scene.run(async (scene) => {
+    scene.disk.put('/data/accept-damage', Buffer.alloc(0))
+    await scene.sleep(65_000)
+    expect(scene.disk.paths()).not.toContain('/data/accept-damage')
+  }, 1))
+
+deepTest('a keyspace with one replica replaces a purged one while a damaged node is down', () =>
+  Scene.run(async (scene) => {
+    const { cluster, client } = scene
+    await client.keyspaces.create('old', options)
+    await fill(scene)
+    cluster.kill(0)
+    scene.disk.unlink('/data/promises')
+    await scene.sleep(5_000)
+    await client.keyspaces.drop('old', options)
+    await client.keyspaces.purge('old', options)
+    await client.keyspaces.create('cache', { replicationFactor: 1, ...options })
+    await cluster.restart(0)
+    await expectWhole(scene)
+  }),
+)
 
 test('an empty directory has nothing to accept: the node starts', () =>
   Scene.run(async ({ cluster, disk }) => {

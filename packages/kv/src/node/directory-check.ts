@@ -189,6 +189,10 @@ export class DirectoryCheck {
     await this.endAcceptance()
   }
 
+  async hasAcceptance(): Promise<boolean> {
+    return (await this.ports.disk.list(this.directory)).includes(ACCEPT_FILE)
+  }
+
   /** An acceptance that stayed in the directory would cover a later loss, which nobody has seen. */
   async endAcceptance(): Promise<void> {
     await removeIfThere(this.ports.disk, `${this.directory}/${ACCEPT_FILE}`)

@@ -1,4 +1,5 @@
 import { messageOf } from '@cassiopeia/env'
+import { keyspaceAt } from '@cassiopeia/protocol'
 import { type CellStore, restoreRecords } from '@cassiopeia/storage'
 import type { PeerCalls } from '../base/transport/peer-calls'
 import type { Finding } from '../cluster/health/own-problems'
@@ -11,6 +12,7 @@ import type { ReplicaDamage } from '../replication/streaming/mover-ports'
 import {
   type DirectoryCheck,
   hasOnlyCopy,
+  isOnlyCopy,
   type Loss,
   ownPartitions,
   without,
@@ -81,6 +83,7 @@ export class SelfRepair {
 
   /** Call it before any other part of the node uses the map. */
   setView(view: ClusterView): void {
+    const previous = this.view ?? view
     this.view = view
     if (!this.has('replicas')) return
     const { store, local, onDamage } = this.parts
@@ -88,7 +91,11 @@ export class SelfRepair {
     const own = view.ownIndex
     this.left = this.left.filter((partition) => {
       if (partition >= view.map.versions.length) return false
-      const { targets, move, version } = view.rowOf(partition)
+      const row = view.rowOf(partition)
+      // A new keyspace has the number of a purged one. It has lost nothing, and has no other copy.
+      const idIn = ({ map }: ClusterView) => keyspaceAt(map, partition >>> map.partitionBits)?.id
+      if (isOnlyCopy(view, row) && idIn(view) !== idIn(previous)) return false
+      const { targets, move, version } = row
       const isEmptiedAnew =
         move?.joiner === own && move.stage === 'copying' && version > this.epoch!
       return targets.includes(own) && !isEmptiedAnew
@@ -158,6 +165,7 @@ export class SelfRepair {
       if (sinceMs >= RECORDS_EVERY_MS || hasOnlyCopy(view)) {
         this.checkedMs = nowMs
         void this.checkRecords()
+        this.checking = this.checking.then(() => this.endNeedlessAcceptance()).catch(() => {})
       }
     }
     const isNeeded =
@@ -188,6 +196,14 @@ export class SelfRepair {
       () => true,
       () => false,
     )
+  }
+
+  private async endNeedlessAcceptance(): Promise<void> {
+    const { check, store } = this.parts
+    if (check.record.losses.length > 0 || store.damagedFiles().length > 0) return
+    if ((await check.hasAcceptance()) && (await store.damagedPartitions()).length === 0) {
+      await check.endAcceptance()
+    }
   }
 
   private begin(view: ClusterView): void {
