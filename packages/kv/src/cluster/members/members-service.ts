@@ -349,7 +349,10 @@ export class MembersService {
     if (successor === view.ownIndex) return this.giveUp(view, given as MembersParams, passed)
     if (passed.hops >= HOPS_MAX) throw this.withoutLeader(view)
     const leader = successor === undefined ? changes.authority.leader : view.map.seats[successor]
-    const candidates = leader === undefined ? votersOf(view.map) : [leader]
+    // A voter that hangs would use up the caller's time, so live ones are asked first.
+    const rank = (id: string) => (view.isLive(view.seatOf(id)) ? 0 : 1)
+    const candidates =
+      leader === undefined ? votersOf(view.map).toSorted((a, b) => rank(a) - rank(b)) : [leader]
     const call = { ...(given as object), hops: passed.hops + 1, by: passed.from }
     const { deadlineMs = Number.POSITIVE_INFINITY } = passed
     const calls: Pick<PeerCalls, 'call'> = {

@@ -247,7 +247,11 @@ export class Authority {
     const isSame = newcomers.length === 0 && wanted.length === voters.length
     if (isSame && listeners.length === 0) return
     const areReady = newcomers.every((id) => listeners.includes(id) && raft.behind(id)! <= 1)
-    if (areReady) this.step({ type: 'reconfigure', voters: wanted, listeners: [] })
+    // Unless most of the wanted voters have all committed entries, the change may never commit.
+    // No leader could then be elected without them.
+    const current = wanted.filter((id) => raft.behind(id)! <= (raft.isAtRest ? 0 : 1))
+    const haveMajority = current.length * 2 > wanted.length
+    if (areReady && haveMajority) this.step({ type: 'reconfigure', voters: wanted, listeners: [] })
     else if (newcomers.join() !== listeners.join()) {
       this.step({ type: 'reconfigure', voters, listeners: newcomers })
     }

@@ -35,7 +35,9 @@ export function chooseVoters(
   isLive: (id: string) => boolean,
   scheme?: Scheme,
 ): string[] {
-  const members = oneForEachMachine(all, present, isLive)
+  // A new voter must first receive the log, so a silent one would hold up every change of voters.
+  const mayVote = ({ id }: ClusterMember) => present.includes(id) || isFit(id)
+  const members = oneForEachMachine(all, present, isLive).filter(mayVote)
   const staying = members.filter(({ phase }) => phase !== 'draining')
   const fit = staying.filter(({ id }) => isFit(id))
   const isSpread = staying.some(({ datacenter }) => datacenter !== fit[0]?.datacenter)

@@ -20,6 +20,13 @@ test('voters: a briefly silent voter stays, although a replacement exists', () =
   expect(chooseVoters(members, ALL, (id) => id !== 'a', always).toSorted()).toEqual(['b', 'c', 'd'])
 })
 
+test('voters: one drains, and the only other member is long silent: fewer vote', () => {
+  const members = [member('a'), member('b'), member('c', { phase: 'draining' }), member('d')]
+  const answers = (id: string) => id !== 'd'
+  expect(chooseVoters(members, ALL, answers, answers)).toEqual(['a'])
+  expect(chooseVoters(members, ['a'], always, always)).toEqual(['a', 'b', 'd'])
+})
+
 describe('voters: by datacenter', () => {
   /** 'eeww' stands for two members in each of the datacenters e and w. */
   function choose(sites: string, home: string, present: string[] = [], unfit = ''): string[] {
