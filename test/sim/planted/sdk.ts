@@ -3,16 +3,10 @@ import { OpenCalls } from '../../../packages/client/src/connection/open-calls'
 import { Admission } from '../../../packages/client/src/dispatch/admission'
 import { isUpkeep } from '../../../packages/client/src/dispatch/call-terms'
 import { ChangePeriod } from '../../../packages/client/src/transactions/change-period'
+import type { WorkloadBug } from '../small-workload'
 import { around } from './planted-bug'
 
-export interface SdkBug {
-  readonly name: string
-  /** The workload of `test/sim/sdk` that must find it. */
-  readonly workload: 'crowds' | 'handovers' | 'schemas' | 'strangers'
-  plant(): () => void
-}
-
-export const SDK_BUGS: readonly SdkBug[] = [
+export const SDK_BUGS: readonly WorkloadBug[] = [
   {
     name: 'heartbeats wait behind other calls at inFlightMax',
     workload: 'crowds',

@@ -1,7 +1,7 @@
 import { CassioClient, type KeyspaceClient } from '@cassiopeia/client'
 import { connectSdk } from '../slow-nodes/callers'
 import { onCluster } from '../slow-nodes/world'
-import { namesOf, picker, type Workload } from './workload'
+import { namesOf, picker, type Workload } from '../small-workload'
 
 const TTL_MS = 3_000
 const CROWD_MS = 2 * TTL_MS

@@ -1,7 +1,7 @@
 import type { CassioClient } from '@cassiopeia/client'
 import { connectSdk } from '../slow-nodes/callers'
 import { onCluster } from '../slow-nodes/world'
-import { namesOf, picker, type Workload } from './workload'
+import { namesOf, picker, type Workload } from '../small-workload'
 
 const TERMS = { timeoutMs: 30_000 }
 const BATCH = [...Array.from({ length: 600 }, (_, i) => `b${i}`), 'k']

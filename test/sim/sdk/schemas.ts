@@ -1,6 +1,6 @@
 import { connectSdk } from '../slow-nodes/callers'
 import { onCluster } from '../slow-nodes/world'
-import { namesOf, picker, type Workload } from './workload'
+import { namesOf, picker, type Workload } from '../small-workload'
 
 const KEYS = ['a', 'b', 'c']
 const PROGRAMS = 12

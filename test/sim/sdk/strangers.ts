@@ -1,7 +1,7 @@
 import { CassioClient } from '@cassiopeia/client'
 import { startNode } from '@cassiopeia/server'
 import { onCluster } from '../slow-nodes/world'
-import { picker, type Workload } from './workload'
+import { picker, type Workload } from '../small-workload'
 
 const WRITES = 60
 
