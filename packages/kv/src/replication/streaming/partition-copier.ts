@@ -72,13 +72,15 @@ export class PartitionCopier {
       this.finish(skipped, undefined)
       return 'more'
     }
+    waiting.sort((a, b) => splitsOf(a) - splitsOf(b))
     const first = waiting.findIndex((task) => sourceOf(view, task, this.batchMax) >= 0)
     if (first < 0) return 'later'
     const source = sourceOf(view, waiting[first]!, this.batchMax)
+    const splits = splitsOf(waiting[first]!)
     // A batch takes neighboring partitions, so that its SSTables do not overlap those of others.
     const batch = waiting
-      .slice(first, first + this.batchMax)
-      .filter((task) => sourceOf(view, task, this.batchMax) === source)
+      .slice(first, first + Math.max(1, Math.floor(this.batchMax / 2 ** splits)))
+      .filter((task) => splitsOf(task) === splits && sourceOf(view, task, this.batchMax) === source)
     for (const task of batch) this.taken.add(task)
     const staged = new StagedCopy(this.ports, (task) => this.rows.isCurrent(task))
     try {
@@ -231,6 +233,15 @@ function startOfPlain(cells: Buffer, key: Buffer): number {
     at += cellSize(cells, at)
   }
   return at
+}
+
+/**
+ * How often the task's batch is halved. If all holders keep failing, one partition may be the
+ * cause, for example by a damaged block. The batch then shrinks and waits behind the others, so
+ * that in the end only that partition is left.
+ */
+function splitsOf({ failures, row }: PartitionTask): number {
+  return Math.max(0, failures - NEAR_ATTEMPTS * row.holders.length)
 }
 
 /**

@@ -1,6 +1,6 @@
 import type { NodeOptions } from '@cassiopeia/server'
 import { connectClient, failure, withCluster } from '../../node/support'
-import { contentsOf, partitionOfKey } from './contents'
+import { contentsOf, partitionOfKey, storeOf } from './contents'
 import { ManualRebalancer } from './manual-rebalancer'
 
 const OPTIONS: Partial<NodeOptions> = {
@@ -55,5 +55,26 @@ test('mover: the joiner coordinates a write: its own disk does not stand in for 
     const error = await cluster.run(failure(client.set(key, 'value')))
     expect(error).toMatchObject({ code: 'CASSIO_TIMEOUT', required: 2 })
     cluster.heal()
+  })
+})
+
+test('mover: a block of the only holder is damaged: the other partitions move', async () => {
+  const node = { partitionBits: 10, replicationFactor: 1, antiEntropy: false }
+  await withCluster({ nodes: 2, seed: 1, node }, async (cluster) => {
+    const client = await connectClient(cluster)
+    const keys = Array.from({ length: 1_500 }, (_, i) => `key-${i}`)
+    await cluster.run(client.setMany(keys.map((key) => [key, 'v'.repeat(1_000)])))
+    await cluster.run(storeOf(cluster, 1).flush())
+    await cluster.run(cluster.node(1).close())
+    const { disk } = cluster.machine(1)
+    disk.flipBit(disk.paths().findLast((path) => path.endsWith('.table'))!, 8 * 9_000)
+    await cluster.run(cluster.restart(1))
+    await cluster.advance(2_000)
+    await cluster.run(cluster.members.ask('change', { drain: [cluster.node(1).nodeId] }))
+    await cluster.advance(40_000)
+    const { rows } = cluster.node(0).coordinator.shared.view!.map
+    const waiting = [...rows.values()].filter(({ move }) => move !== undefined)
+    expect(waiting.length).toBeGreaterThan(0)
+    expect(waiting.length).toBeLessThan(20)
   })
 })
