@@ -45,9 +45,14 @@ export function chooseVoters(
     const candidates = staying.length > 0 ? staying : members
     return overRacks(candidates, voterCount(staying.length), { present, isFit, isLive })
   }
-  return votesByDatacenter(fit, present, scheme).flatMap(({ candidates, votes }) =>
+  const chosen = votesByDatacenter(fit, present, scheme).flatMap(({ candidates, votes }) =>
     overRacks(candidates, votes, { present, isFit, isLive }),
   )
+  // Voters in three datacenters recover when a silent one returns. A single voter, once lost, would
+  // need `--recover`.
+  const kept = staying.filter(({ id }) => present.includes(id))
+  const areInThree = new Set(kept.map(({ datacenter }) => datacenter)).size >= 3
+  return chosen.length === 1 && areInThree ? kept.map(({ id }) => id) : chosen
 }
 
 /**
@@ -119,6 +124,8 @@ function overRacks(
     const rest = candidates.filter((member) => !chosen.includes(member))
     const rank = (member: ClusterMember): number =>
       (isFit(member.id) ? 0 : 1_000) +
+      // A new voter that is down would hold up the change, so it comes after those in any rack.
+      (present.includes(member.id) || isLive(member.id) ? 0 : 500) +
       (racks.get(rackOf(member)) ?? 0) * 4 +
       (present.includes(member.id) ? Number(!isLive(member.id)) : 2) +
       (member.phase === 'joined' ? 1 : 0)

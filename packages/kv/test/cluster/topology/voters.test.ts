@@ -27,6 +27,12 @@ test('voters: one drains, and the only other member is long silent: fewer vote',
   expect(chooseVoters(members, ['a'], always, always)).toEqual(['a', 'b', 'd'])
 })
 
+test('voters: one drains, and one of two other members is down: the live one gets the vote', () => {
+  const members = [member('a', { phase: 'draining' }), ...[...'bcdefg'].map((id) => member(id))]
+  const chosen = chooseVoters(members, [...'abcde'], always, (id) => id !== 'f')
+  expect(chosen).toEqual([...'bcdeg'])
+})
+
 describe('voters: by datacenter', () => {
   /** 'eeww' stands for two members in each of the datacenters e and w. */
   function choose(sites: string, home: string, present: string[] = [], unfit = ''): string[] {
@@ -58,6 +64,12 @@ describe('voters: by datacenter', () => {
       'w4',
       'w5',
     ])
+  })
+
+  test('one of three datacenters is silent for long: the votes do not go to a single node', () => {
+    expect(choose('ewn', 'e', ['e0', 'w1', 'n2'], 'n')).toEqual(['e0', 'n2', 'w1'])
+    expect(choose('ewwn', 'e', ['e0', 'w1', 'n3'], 'n')).toEqual(['e0', 'n3', 'w1'])
+    expect(choose('ew', 'e', ['e0', 'w1', 'n2'])).toEqual(['e0'])
   })
 
   test('a datacenter is silent for long: it loses its votes', () => {
