@@ -35,7 +35,7 @@ import { MapStore, type MapStoreOwner } from './map-store'
 import { clusterMapPath, type NodeIdentity } from './node-identity'
 import { Seeds } from './seeds'
 
-/** After this many heartbeats without any peer, the node dials its configured addresses too. */
+/** After this many heartbeats without most members, the node dials its configured addresses. */
 const BEATS_TO_SEEDS = 25
 /** A member may return at another address once its link has been silent for this many pings. */
 const SUCCESSOR_PINGS = 2
@@ -94,6 +94,8 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
   /** Since when each peer has refused this node at every attempt, because of an earlier start. */
   private readonly copySinceMs = new WeakMap<PeerLink, number>()
   private lonelyBeats = 0
+  /** For how many heartbeats this node has been lonely, or linked to at most half the members. */
+  private minorityBeats = 0
   private isDialling = false
   private closed = false
 
@@ -483,7 +485,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     }
   }
 
-  /** Dials the configured addresses, in case all members have moved while this node was away. */
+  /** Dials the configured addresses, in case the members have moved while this node was cut off. */
   private lookForSeeds(): void {
     const { settings, view, peers } = this
     const machineAt = (seat: number) => machineOf(view!.memberAt(seat) ?? { id: '' })
@@ -492,8 +494,13 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     const others = settings.lane === undefined ? peers : peers.filter(isFar)
     const isLonely = others.length > 0 && !others.some((peer) => peer.open)
     this.lonelyBeats = isLonely ? this.lonelyBeats + 1 : 0
-    if (isLonely && this.lonelyBeats % BEATS_TO_SEEDS === 0) this.seeds.refresh()
-    if (this.lonelyBeats !== BEATS_TO_SEEDS) return
+    // If both sides of a network partition have moved, neither knows an address of the other.
+    const linked = 1 + view!.everyone.filter((seat) => view!.peers[seat]?.isUsable).length
+    const isMinority = isLonely || linked * 2 <= view!.everyone.length
+    this.minorityBeats = isMinority ? this.minorityBeats + 1 : 0
+    const beats = isLonely ? this.lonelyBeats : this.minorityBeats
+    if (isMinority && beats % BEATS_TO_SEEDS === 0) this.seeds.refresh()
+    if (beats !== BEATS_TO_SEEDS) return
     for (const address of [...settings.members, ...this.seeds.fixed]) this.dial(address)
   }
 
@@ -504,7 +511,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
   }
 
   private onSeedsFound(addresses: readonly string[]): void {
-    if (this.lonelyBeats === 0) return
+    if (this.minorityBeats === 0) return
     for (const peer of this.foundLinks) {
       if (!peer.open && !addresses.includes(peer.name)) this.dropLink(peer)
     }

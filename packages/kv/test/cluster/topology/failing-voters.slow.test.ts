@@ -40,3 +40,20 @@ test('voters: the one that is to remain cannot save its log: the leader stays', 
   await askLeader(cluster, leader)
   await cluster.close()
 })
+
+test('voters: both sides of a partition get new addresses: they meet through join', async () => {
+  const { cluster, followers, leader, others } = await elect(4)
+  const join = async () => [...cluster.contactPoints]
+  const minority = [followers[0]!, others[0]!]
+  const majority = [followers[1]!, leader]
+  cluster.partition([minority, majority])
+  for (const index of [...minority, ...majority]) {
+    cluster.readdress(index, 9001)
+    await cluster.run(cluster.restart(index, { join }))
+    await cluster.advance(6_000)
+  }
+  cluster.heal()
+  await cluster.advance(12_000)
+  await askLeader(cluster, others[0]!)
+  await cluster.close()
+})
