@@ -25,7 +25,9 @@ const BATCH_MAX = 64
 const STAGED_BYTES_MIN = 128 * 1024
 /** Staged cells are committed at the end of a partition once they have this size. */
 const STAGED_BYTES = 16 * 1024 * 1024
-const PAGE_MS_MAX = 10_000
+/** A page's time limit. It doubles with each failure, because the link may just be slow. */
+const PAGE_MS = 10_000
+const PAGE_MS_MAX = 80_000
 /** Each replica in this datacenter is asked this many times before a remote replica is asked. */
 const NEAR_ATTEMPTS = 3
 
@@ -133,9 +135,10 @@ export class PartitionCopier {
       }
       const startedMs = clock.monotonicMs()
       const isRemote = view.isRemote(source)
+      const timeoutMs = Math.min(PAGE_MS * 2 ** left[0]!.failures, PAGE_MS_MAX)
       const answer = isRemote
         ? await relay().fetchPage(view, source, request)
-        : await calls.call(peer, 'page', request, PAGE_MS_MAX)
+        : await calls.call(peer, 'page', request, timeoutMs)
       const page = parsePageAnswer(answer, request)
       const { until } = page
       const cut = until?.isCut === true && this.ports.own.streams?.() ? until : undefined

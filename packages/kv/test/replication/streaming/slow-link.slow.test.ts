@@ -1,0 +1,15 @@
+import { isMoving } from '../../../src/cluster/members/move-watch'
+import { connectClient, withCluster } from '../../node/support'
+
+const node = { partitionBits: 10, gossipIntervalMs: 1_000, antiEntropy: false }
+
+test('a node is added over a link that needs 15 s for a page: the move ends', () =>
+  withCluster({ nodes: 1, seed: 1, node: { ...node, replicationFactor: 1 } }, async (cluster) => {
+    const client = await connectClient(cluster)
+    await cluster.run(client.set('key', Buffer.alloc(900_000, 1)))
+    const add = [cluster.node(await cluster.run(cluster.startNewcomer())).nodeId]
+    cluster.simulation.setLink({ bytesPerMs: 60, packetBytes: 16_384 }, 'node-0', 'node-1')
+    await cluster.run(cluster.members.ask('change', { add, replicationFactor: 2 }))
+    await cluster.advance(60_000)
+    expect(isMoving(cluster.node(0).coordinator.shared.view!.map)).toBe(false)
+  }))
