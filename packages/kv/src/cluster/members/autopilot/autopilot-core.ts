@@ -142,7 +142,8 @@ export class AutopilotCore {
     const old = predecessorOf(machine, machines)
     const change = old ? `--replace ${old.id.slice(0, 8)}=${address}` : `--add ${address}`
     const command = `cassio members ${change}`
-    if (machine.isHeld || old?.role === 'draining') {
+    // If the drain was cancelled, the member at this address is wanted again, and so is its heir.
+    if (old === undefined ? machine.isHeld : old.role === 'draining') {
       return `an operator has drained this address, or cancelled its share. To override: ${command}`
     }
     if (old !== undefined && (old.datacenter !== datacenter || old.rack !== rack)) {

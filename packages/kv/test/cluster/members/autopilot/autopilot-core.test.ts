@@ -132,6 +132,12 @@ test.each<[string, string, Period[], unknown[]]>([
     [{ s: 60, down: 'd' }],
     [no('replace d:1: an operator has drained'), 'remove:d in 0'],
   ],
+  [
+    'a draining node returns empty, and the drain is cancelled',
+    "a b c d d'+!",
+    [{ s: 10, down: 'd' }],
+    ["replace:old:d,by:d' in 0"],
+  ],
   ['removal is off', FOUR, [{ s: 90, down: 'd', map: OFF }], []],
   [
     'removal is switched on',
