@@ -1,4 +1,5 @@
 import {
+  type CassioError,
   type ClusterMap,
   type ClusterMember,
   FeatureLevel,
@@ -15,7 +16,7 @@ import { describeHostMajorities } from './host-majorities'
 import { describeLosses, lossesOf } from './losses'
 import { withRecords, withReplicasBack } from './lost-replicas'
 import { planFigures } from './plan-figures'
-import { type PlanFacts, parseRequest, refuse } from './plan-input'
+import { listOf, type PlanFacts, parseRequest, refuse } from './plan-input'
 import { asWholeMachines, entryBefore } from './plan-lanes'
 import { slowerLevels } from './plan-latency'
 import { namesFormerMembers, plannedMembers } from './plan-members'
@@ -122,12 +123,28 @@ export function cancelChange(map: ClusterMap, isRepeat = false): MapChange | und
   if (gone !== undefined) {
     throw refuse(`the nodes of ${gone} have left, so the change cannot be undone: add new ones`)
   }
-  const target = nextTarget(map, goal, { restored: before })
+  const departed = before.members.filter(
+    ({ id, phase }) => phase === undefined && !members.some((member) => member.id === id),
+  )
+  const forGood = () =>
+    refuse(
+      `the change cannot be undone, because ${listOf(departed)} cannot come back: ` +
+        'let it end, then add or drain nodes',
+    )
+  let target: TargetPlacement
+  try {
+    target = nextTarget(map, goal, { restored: before })
+  } catch (error) {
+    // The usual advice is to add a node, but the next cancel would undo that too.
+    const isRefusal = (error as CassioError).code === 'CASSIO_REFUSED'
+    throw isRefusal && departed.length > 0 ? forGood() : error
+  }
   const isBack = hasSameTables(target, map) && isSameSharing(target, map)
   if (isBack && isRepeat) return undefined
   if (isBack && !hasSameTables(before, map) && members.some(({ lane }) => lane !== undefined)) {
     throw refuse('nothing is left to cancel: lanes that have left cannot come back')
   }
+  if (isBack && departed.length > 0) throw forGood()
   if (isBack) throw refuse('the change is being cancelled already')
   const { replicationFactor, placement } = target
   const whole = { replicationFactor, placement, before: target }

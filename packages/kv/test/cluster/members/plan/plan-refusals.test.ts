@@ -120,6 +120,14 @@ describe('plan: refused, with what to do instead', () => {
     )
   })
 
+  it.each([
+    ['removal', makeMap('abcd'), { remove: ['c:1'] }],
+    ['replacement', grown, { replace: [{ old: 'c:1', by: 'd:1' }] }],
+  ])('cancel: the %s of a dead node is for good, and the refusal says so', (_, map, request) => {
+    const moving = commit(map, planChange(map, request, factsOf(map, { down: ['c:1'] })))
+    expect(() => cancelChange(moving)).toThrow('cannot be undone, because c:1 cannot come back')
+  })
+
   it('cancel: refused when nothing is in progress, and the second time', () => {
     expect(() => cancelChange(grown)).toThrow(refusedWith('there is no change to cancel'))
     const moving = planned(grown, { add: ['d:1'] })
