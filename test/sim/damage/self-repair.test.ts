@@ -108,6 +108,19 @@ test('damage is noticed after a run that was too short for a tick', () =>
     expect(scene.lost).toBe('replicas')
   }))
 
+test('a commit log that is deleted after a start on a full disk is noticed', () =>
+  Scene.run(async (scene) => {
+    const { cluster, disk } = scene
+    await scene.change()
+    await scene.sleep(2_000)
+    disk.faults.quotaBytes = 0
+    await cluster.restart(0)
+    cluster.kill(0)
+    disk.unlink(newestSegment(scene))
+    disk.faults.quotaBytes = Number.POSITIVE_INFINITY
+    await expect(cluster.restart(0)).rejects.toMatchObject({ code: 'CASSIO_CORRUPT' })
+  }, 1))
+
 test('damage to the records of rare events keeps no node from serving', () =>
   Scene.run(async (scene) => {
     await scene.change()

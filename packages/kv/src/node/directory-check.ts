@@ -32,7 +32,6 @@ import {
   clusterMapPath,
   type IdentityRecord,
   readIdentity,
-  readLastGeneration,
   writeIdentity,
 } from '../cluster/topology/node-identity'
 import { isOnlyVoter } from '../cluster/topology/voters'
@@ -225,9 +224,8 @@ export class DirectoryCheck {
       throw new CassioError('CASSIO_CORRUPT', message, { advice })
     }
     // A later run has changed the files without storing watermarks, as an earlier release does.
-    const isStale =
-      identity === undefined ||
-      mark.storedGeneration < (await readLastGeneration(disk, directory, identity))
+    // A start on a full disk writes neither file, so the watermarks still count after it.
+    const isStale = identity === undefined || mark.storedGeneration < identity.generation
     if (isStale) mark.watermarks.byName.clear()
     // `PurgeRecord` removes its file when the disk is full.
     if (!names.includes('purged')) mark.watermarks.byName.delete('purged')

@@ -23,7 +23,7 @@ import {
 } from '@cassiopeia/storage'
 import { ClusterView } from '../cluster/topology/cluster-view'
 import { DiskMark } from '../cluster/topology/disk-mark'
-import { readIdentity, readLastGeneration } from '../cluster/topology/node-identity'
+import { readIdentity } from '../cluster/topology/node-identity'
 import { isOnlyCopy, type LossRecord, ownPartitions } from './directory-check'
 import { laneDirectory } from './lane-directories'
 import { findLostId, readIntactMap } from './lost-identity'
@@ -106,7 +106,7 @@ async function salvage(
   const nodeId = lostId ?? identity?.nodeId
   if (nodeId === undefined) return undefined
   const mark = await DiskMark.open(`${directory}/mark`, disk, nodeId)
-  const generation = identity ? await readLastGeneration(disk, directory, identity) : 0
+  const generation = identity?.generation ?? 0
   const marked =
     mark.storedGeneration < generation ? disk : new WatermarkedDisk(disk, mark.watermarks)
   const isManifestLost =

@@ -106,15 +106,6 @@ export async function openIdentity(
   return { ...identity, diskMark, commit }
 }
 
-/** Returns the generation of the node's latest start. */
-export async function readLastGeneration(
-  disk: Disk,
-  dataDirectory: string,
-  known: IdentityRecord,
-): Promise<number> {
-  return Math.max(known.generation, ...(await readGenerationFiles(disk, dataDirectory)))
-}
-
 const GENERATION_FILE = /^identity\.generation-(\d{1,15})$/
 
 /**
