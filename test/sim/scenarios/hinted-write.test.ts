@@ -94,3 +94,39 @@ test.each<[string, Case]>([
     await cluster.run(client.disconnect())
   })
 })
+
+/** After this time the links are closed, so that they cannot deliver the write when they heal. */
+const SPLIT_MS = 60_000
+
+test.each(['age', 'a full disk', 'a clock that is set back', 'a drain'] as const)(
+  'scenario: the only hint of a write at ONE survives %s',
+  (event) => {
+    const age = event === 'age' && { hintAgeMaxMs: 20_000 }
+    const node = { partitionBits: 10, antiEntropy: false, repairLagMs: 60_000, ...age }
+    return withCluster({ nodes: 4, seed: 7, node }, async (cluster) => {
+      const client = await connectClient(cluster)
+      for (const each of event === 'a full disk' ? [0, 1, 2, 3] : []) {
+        jest.spyOn(partsOf(cluster, each).carrier, 'isDiskFull', 'get').mockReturnValue(true)
+      }
+      const coordinator = await stage(cluster, client)
+      await cluster.advance(SPLIT_MS)
+      if (event === 'a clock that is set back') {
+        cluster.skewClock(coordinator, -2 * SPLIT_MS)
+        await cluster.run(cluster.restart(coordinator))
+      }
+      const { carrier, hints } = partsOf(cluster, coordinator)
+      const delay = jest.spyOn(carrier, 'isLive').mockReturnValue(false)
+      cluster.heal()
+      await cluster.advance(6_000)
+      const reading =
+        event === 'a drain' ? cluster.drain(coordinator).then(() => get(client)) : get(client)
+      await cluster.advance(event === 'a drain' ? 20_000 : 100)
+      // The node cannot replay the hint while its clock is so far behind.
+      if (event === 'a clock that is set back') cluster.skewClock(coordinator, 2 * SPLIT_MS)
+      delay.mockRestore()
+      hints.wake()
+      expect(await cluster.run(reading)).toBe('new')
+      await cluster.run(client.disconnect())
+    })
+  },
+)

@@ -265,6 +265,7 @@ function connectCluster(
     damage,
     audit: parts.audit,
     hasAcceptedDamage: parts.selfRepair.hasAccepted,
+    awaitHints: (seats, deadlineMs) => serial.awaitHints(undefined, deadlineMs, seats),
     requireNoLeftovers: () => provided().requireNoLeftovers(),
     loads,
     keyspaceSizes: () => all().keyspaces.load().sizes.ofAll(),

@@ -109,6 +109,9 @@ const TIMELY: ReadonlySet<LeaderMethod> = new Set([
 const HELD_SHARE_MAX = 1 / 8
 const ACTIONS: readonly MembersParams['action'][] = ['plan', 'change', 'cancel', 'progress']
 
+/** How long one step of the moves waits for the own hints of drained members. */
+const HINTS_WAIT_MS = 2_000
+
 export interface MembersServiceParts {
   readonly settings: NodeSettings
   readonly identity: NodeIdentity
@@ -119,6 +122,8 @@ export interface MembersServiceParts {
   /** Whether an operator has ever accepted a loss of this node's data. */
   readonly hasAcceptedDamage: boolean
   readonly requireNoLeftovers: LevelRaiserParts['requireNoLeftovers']
+  /** Waits until the live ones of these members have replayed their own hints. */
+  readonly awaitHints: (seats: number[], deadlineMs: number) => Promise<void>
   readonly loads: MemberLoads
   readonly keyspaceSizes: FactSources['keyspaceSizes']
   readonly disk: Disk
@@ -692,10 +697,26 @@ export class MembersService {
     const facts = this.rebalancerFacts(membership.view!)
     const change = this.damaged.next(map, facts.isLive) ?? this.rebalancer.next(map, facts)
     if (change === undefined) return false
+    if (change.members && !(await this.mayLeave(map, change.members))) return false
     const changed = await authority.propose(change)
     this.stepEpoch = changed.epoch
     this.logMove(changed)
     return true
+  }
+
+  /** A drained member stays while it has own hints, which may be the only copies of writes. */
+  private async mayLeave(map: ClusterMap, staying: ClusterMap['members']): Promise<boolean> {
+    const { awaitHints, time, logger } = this.parts
+    const leaving = map.members.filter(({ id }) => !staying.some((each) => each.id === id))
+    const seats = leaving.map(({ id }) => map.seats.indexOf(id))
+    try {
+      await awaitHints(seats, time.refresh() + HINTS_WAIT_MS)
+      return true
+    } catch {
+      const nodes = leaving.map(({ address }) => address).join(', ')
+      logger.info('drained nodes stay until they have delivered their writes at ONE', { nodes })
+      return false
+    }
   }
 
   /** Forgets what this node knew when it last led. Call it only while it leads. */

@@ -158,7 +158,7 @@ export class Coordinator {
 
   setSerial(serial: SerialWrites): void {
     this.shared.serial = serial
-    serial.awaitHints = (key, deadlineMs) => this.hinted.awaitAll(key, deadlineMs)
+    serial.awaitHints = (key, deadlineMs, asked) => this.hinted.awaitAll(key, deadlineMs, asked)
   }
 
   setHints(hints: Coordination['hints']): void {

@@ -77,9 +77,7 @@ export class HintedWrites implements HintedPeer {
   /** By the key's hash: `latestMs` after the key's last own hint. */
   private keptMs: Float64Array | undefined
   /** No own hint was kept after this wall-clock time, even if the clock has been set back. */
-  private latestMs: number
-  /** The hints of earlier runs may be those of any key. */
-  private readonly startMs: number
+  private latestMs = 0
   private replays = 0
 
   /** @param settle Ends an acknowledged write without waiting for more answers. */
@@ -87,10 +85,7 @@ export class HintedWrites implements HintedPeer {
     private readonly shared: Coordination,
     private readonly reads: Pick<ReadCoordinator, 'get'>,
     private readonly settle: (write: WriteOperation) => void,
-  ) {
-    this.startMs = shared.ports.clock.wallMs()
-    this.latestMs = this.startMs
-  }
+  ) {}
 
   /** Called when a write ends that may have taken effect. */
   onEnded(write: WriteOperation): void {
@@ -155,9 +150,9 @@ export class HintedWrites implements HintedPeer {
   /**
    * Has all nodes `deliver`. A node that is down and no replica is passed over, as if its hints
    * were lost: otherwise ALL would need more nodes than the key's replicas.
-   * @param key Undefined: all keys. @throws CassioError
+   * @param key Undefined: all keys. @param asked Default: all nodes. @throws CassioError
    */
-  async awaitAll(key: Buffer | undefined, deadlineMs: number): Promise<void> {
+  async awaitAll(key: Buffer | undefined, deadlineMs: number, asked?: number[]): Promise<void> {
     const { ports } = this.shared
     const view = this.shared.view!
     if (!view.marksWeakWrites) return
@@ -173,7 +168,7 @@ export class HintedWrites implements HintedPeer {
         code === UNKNOWN_CALL || (!isNeeded && code !== 'CASSIO_TIMEOUT')
       return HINTED_PEERS.remote(ports.calls, view.peers[seat]).deliver(call).catch(isPassedOver)
     }
-    if (!(await Promise.all(view.everyone.map(ask))).includes(false)) return
+    if (!(await Promise.all((asked ?? view.everyone).map(ask))).includes(false)) return
     throw new CassioError('CASSIO_TIMEOUT', 'hints of writes at ONE were not delivered in time')
   }
 
@@ -189,8 +184,8 @@ export class HintedWrites implements HintedPeer {
     })
     await local.applySaved?.(key && [partitionOf(view, key)])
     const notedMs = hash === undefined ? this.latestMs : this.keptMs?.[hash & (SLOTS - 1)]
-    const keptMs = Math.max(this.startMs, notedMs ?? 0)
-    while (!shared.closed && hints?.hasKeptBy(this.ownId, keptMs)) {
+    // The hints of earlier runs may be those of any key. `hasKeptBy` always counts them.
+    while (!shared.closed && hints?.hasKeptBy(this.ownId, notedMs ?? 0)) {
       if (ports.time.refresh() >= untilMs) return false
       hints.wake()
       await sleep(ports.timers, POLL_MS)

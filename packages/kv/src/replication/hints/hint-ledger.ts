@@ -6,6 +6,8 @@ import type { HintOwner } from './hints'
 
 /** The least time between two log messages about dropped hints. */
 const DROP_LOG_INTERVAL_MS = 60_000
+/** Own hints may use this much of a full disk's reserve, because repair cannot replace them. */
+const OWN_RESERVE_BYTES = 1024 * 1024
 
 /** Counts the bytes of all members' hints against their limits, and reports lost hints. */
 export class HintLedger {
@@ -30,8 +32,10 @@ export class HintLedger {
     readonly pendingBytesMax: number = 32 * 1024 * 1024,
   ) {}
 
-  get isDiskFull(): boolean {
-    return this.owner.isDiskFull
+  /** Whether the disk is too full for a member's hints to grow to this size. */
+  isDiskFullFor(memberId: string, bytes: number): boolean {
+    const { owner } = this
+    return owner.isDiskFull && (owner.isOther?.(memberId) !== false || bytes > OWN_RESERVE_BYTES)
   }
 
   fits(bytes: number): boolean {

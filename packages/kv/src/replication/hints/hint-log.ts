@@ -39,6 +39,8 @@ export class HintLog {
   isDiscovered = false
   private discovering: Promise<void> | undefined
   private attempts = 0
+  /** Files with lower numbers are from an earlier process. */
+  private firstNewNumber = 1
   /** Obsolete files that could not be removed yet. */
   private leftovers: { readonly path: string; readonly bytes: number }[] = []
 
@@ -53,6 +55,10 @@ export class HintLog {
 
   get hasLeftovers(): boolean {
     return this.leftovers.length > 0
+  }
+
+  get hasEarlierFiles(): boolean {
+    return this.files.length > 0 && this.files[0]!.number < this.firstNewNumber
   }
 
   pathOf(number: number): string {
@@ -143,6 +149,7 @@ export class HintLog {
       this.ledger.onLost(path, reason)
       this.discard(path)
     }
+    this.firstNewNumber = this.nextNumber
     this.isDiscovered = true
   }
 

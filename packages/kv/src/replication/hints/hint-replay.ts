@@ -140,7 +140,9 @@ export class HintReplay implements HintSender {
 
   private step(): void {
     const { owner, passedMs, hintAgeMaxMs } = this.parts
-    const oldestMs = passedMs() - hintAgeMaxMs
+    // An own hint may be the only copy of a write, so it never expires.
+    const mayBeOwn = owner.isOther?.(this.memberId) === false
+    const oldestMs = mayBeOwn ? Number.NEGATIVE_INFINITY : passedMs() - hintAgeMaxMs
     this.shrinkWindow()
     if (!owner.isLive(this.memberId)) this.rest(oldestMs)
     else if (this.pause === undefined) this.send(oldestMs)

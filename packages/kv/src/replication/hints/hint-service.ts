@@ -146,8 +146,10 @@ class HintService implements Hints {
   }
 
   hasKeptBy(memberId: string, wallMs: number): boolean {
-    const oldestMs = this.members.get(memberId)?.replay.oldestMs
-    return oldestMs !== undefined && oldestMs <= wallMs
+    const member = this.members.get(memberId)
+    const oldestMs = member?.replay.oldestMs
+    // The clock may have been set back since an earlier run, so its times prove nothing.
+    return oldestMs !== undefined && (oldestMs <= wallMs || member!.log.hasEarlierFiles)
   }
 
   status(): HintStatus {

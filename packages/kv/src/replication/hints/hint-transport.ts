@@ -78,7 +78,7 @@ export class HintTransport implements HintOwner {
   }
 
   isOther(memberId: string): boolean {
-    return memberId !== this.view?.map.seats[this.view.ownIndex]
+    return this.view !== undefined && memberId !== this.view.map.seats[this.view.ownIndex]
   }
 
   addressOf(memberId: string): string | undefined {

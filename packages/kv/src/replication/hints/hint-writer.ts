@@ -140,7 +140,8 @@ export class HintWriter {
   private refusalOf(size: number): string | undefined {
     if (this.isClosed) return 'the node is stopping'
     if (size > CELL_BYTES_MAX) return 'the cell exceeds the limit'
-    if (this.ledger.isDiskFull) return 'the disk is full'
+    const totalBytes = this.log.bytes + this.pendingBytes + size
+    if (this.ledger.isDiskFullFor(this.log.memberId, totalBytes)) return 'the disk is full'
     // Includes the header of a new batch, which the hint may need.
     const bytes = HINT_HEADER_BYTES + size + BATCH_HEADER_BYTES
     if (!this.ledger.fits(bytes)) return 'hintBytesMax is reached'

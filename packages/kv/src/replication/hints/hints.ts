@@ -51,7 +51,7 @@ export interface Hints {
   /** Tries to send hints now. Call it when a member may be back, or can accept more. */
   wake(): void
 
-  /** Whether the member may have an unsettled hint that was stored by this wall-clock time. */
+  /** Whether the member may have an unsettled hint of an earlier run, or from up to this time. */
   hasKeptBy(memberId: string, wallMs: number): boolean
 
   status(): HintStatus
@@ -72,9 +72,9 @@ export interface HintOwner {
   isLive(memberId: string): boolean
   /** Whether the member is in another datacenter. Default: false. */
   isRemote?(memberId: string): boolean
-  /** Whether the member is not this node. Default: false. */
+  /** Whether the member is known not to be this node. If absent, no member is special. */
   isOther?(memberId: string): boolean
-  /** Whether this node's disk is full except for its reserve, which hints must not use. */
+  /** Whether this node's disk is full except for its reserve, which is only for own hints. */
   readonly isDiskFull: boolean
   /** HOST:PORT, for `status`; undefined if the member is unknown. */
   addressOf(memberId: string): string | undefined
@@ -104,7 +104,7 @@ export interface HintSettings {
   readonly hintBytesMax: number
   /** The most bytes of hints that wait in memory for the disk. Default 32 MiB. */
   readonly pendingBytesMax?: number
-  /** Older hints are dropped. Measured by the wall clock, because hints outlive the process. */
+  /** Older hints for other nodes are dropped. By the wall clock, as hints outlive the process. */
   readonly hintAgeMaxMs: number
   /**
    * Returns the time by which ages are measured. It must be a time that has certainly passed, so

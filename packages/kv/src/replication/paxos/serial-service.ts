@@ -137,7 +137,8 @@ export class SerialService {
   /** Called when an operation has found a transaction's lock. */
   onLocked: (key: Buffer, lock: KeyLock) => void = () => {}
   /** See `HintedWrites.awaitAll`. */
-  awaitHints: (key: Buffer | undefined, deadlineMs: number) => Promise<void> = async () => {}
+  awaitHints: (key: Buffer | undefined, deadlineMs: number, asked?: number[]) => Promise<void> =
+    async () => {}
   readonly tuning: PaxosTuning
   readonly headers: Headers
   readonly sender: StepSender
