@@ -1,9 +1,13 @@
 import type { CassioClient } from '@cassiopeia/client'
+import { HintTransport } from '../../../packages/kv/src/replication/hints/hint-transport'
 import { connectClient, withCluster } from '../../../packages/kv/test/node/support'
 import { partsOf } from '../../../packages/kv/test/replication/transactions/internals'
 import type { SimulatedCluster } from '../../../packages/server/src'
+import { deepTest } from '../../tiers'
 import { MadeHistory, rulesBroken } from '../checkers/made-history'
 import { checkOrder } from '../checkers/order'
+import { around } from '../planted/planted-bug'
+import { picker, testWorkloads, type Workload } from '../small-workload'
 
 /** The schedule of `hinted-writes.ts`, by plain calls alone. The simulator's checker judges it. */
 
@@ -98,35 +102,61 @@ test.each<[string, Case]>([
 /** After this time the links are closed, so that they cannot deliver the write when they heal. */
 const SPLIT_MS = 60_000
 
-test.each(['age', 'a full disk', 'a clock that is set back', 'a drain'] as const)(
-  'scenario: the only hint of a write at ONE survives %s',
-  (event) => {
-    const age = event === 'age' && { hintAgeMaxMs: 20_000 }
-    const node = { partitionBits: 10, antiEntropy: false, repairLagMs: 60_000, ...age }
-    return withCluster({ nodes: 4, seed: 7, node }, async (cluster) => {
-      const client = await connectClient(cluster)
-      for (const each of event === 'a full disk' ? [0, 1, 2, 3] : []) {
-        jest.spyOn(partsOf(cluster, each).carrier, 'isDiskFull', 'get').mockReturnValue(true)
-      }
-      const coordinator = await stage(cluster, client)
-      await cluster.advance(SPLIT_MS)
-      if (event === 'a clock that is set back') {
-        cluster.skewClock(coordinator, -2 * SPLIT_MS)
-        await cluster.run(cluster.restart(coordinator))
-      }
-      const { carrier, hints } = partsOf(cluster, coordinator)
-      const delay = jest.spyOn(carrier, 'isLive').mockReturnValue(false)
-      cluster.heal()
-      await cluster.advance(6_000)
-      const reading =
-        event === 'a drain' ? cluster.drain(coordinator).then(() => get(client)) : get(client)
-      await cluster.advance(event === 'a drain' ? 20_000 : 100)
-      // The node cannot replay the hint while its clock is so far behind.
-      if (event === 'a clock that is set back') cluster.skewClock(coordinator, 2 * SPLIT_MS)
-      delay.mockRestore()
-      hints.wake()
-      expect(await cluster.run(reading)).toBe('new')
-      await cluster.run(client.disconnect())
-    })
+const EVENTS = ['age', 'a full disk', 'a restart', 'a clock that is set back', 'a drain'] as const
+type Event = (typeof EVENTS)[number]
+
+/** @returns what a read at ALL gives after the events have met the only hint of the write 'new'. */
+async function readAfter(seed: number, events: readonly Event[]): Promise<unknown> {
+  const has = (event: Event) => events.includes(event)
+  const age = has('age') && { hintAgeMaxMs: 20_000 }
+  const node = { partitionBits: 10, antiEntropy: false, repairLagMs: 60_000, ...age }
+  let value: unknown
+  await withCluster({ nodes: 4, seed, node }, async (cluster) => {
+    const client = await connectClient(cluster)
+    const disks = (has('a full disk') ? [0, 1, 2, 3] : []).map((each) =>
+      jest.spyOn(partsOf(cluster, each).carrier, 'isDiskFull', 'get').mockReturnValue(true),
+    )
+    const coordinator = await stage(cluster, client)
+    await cluster.advance(SPLIT_MS)
+    for (const disk of disks) disk.mockRestore()
+    const isSetBack = has('a clock that is set back')
+    if (isSetBack) cluster.skewClock(coordinator, -2 * SPLIT_MS)
+    if (isSetBack || has('a restart')) await cluster.run(cluster.restart(coordinator))
+    const { carrier, hints } = partsOf(cluster, coordinator)
+    const delay = jest.spyOn(carrier, 'isLive').mockReturnValue(false)
+    cluster.heal()
+    await cluster.advance(6_000)
+    const reading = has('a drain')
+      ? cluster.drain(coordinator).then(() => get(client))
+      : get(client)
+    await cluster.advance(has('a drain') ? 20_000 : 100)
+    // The node cannot replay the hint while its clock is so far behind.
+    if (isSetBack) cluster.skewClock(coordinator, 2 * SPLIT_MS)
+    delay.mockRestore()
+    hints.wake()
+    value = await cluster.run(reading)
+    await cluster.run(client.disconnect())
+  })
+  return value
+}
+
+deepTest.each(EVENTS)('scenario: the only hint of a write at ONE survives %s', async (event) => {
+  expect(await readAfter(7, [event])).toBe('new')
+})
+
+const playEvents: Workload = async (seed) => {
+  const pick = picker(seed, 'own hints')
+  const events = [pick(EVENTS), pick(EVENTS), pick(EVENTS)]
+  const value = await readAfter(seed, events)
+  return value === 'new'
+    ? undefined
+    : `acknowledged-write-lost: ${value} after ${events.join(', ')}`
+}
+
+testWorkloads('scenario', { 'own hints': playEvents }, [
+  {
+    name: 'own hints are treated like those for other nodes',
+    workload: 'own hints',
+    plant: around(HintTransport, 'isOther', () => true),
   },
-)
+])
