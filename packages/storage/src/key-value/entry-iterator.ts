@@ -15,6 +15,8 @@ const PAGE_BYTES_MAX = 512 * 1024
 const PAGE_GROWTH = 4
 /** The iterator yields to the event loop after this many reads plus skipped tombstones: 2 ms. */
 const TURN_WORK = 4_096
+/** A page counts as one read for this many bytes, so the largest page takes a whole turn. */
+const PAGE_BYTES_PER_WORK = PAGE_BYTES_MAX / TURN_WORK
 
 /** How an iteration turns entries into items, and which parts of each entry that needs. */
 export interface EntryShape<Item> {
@@ -90,8 +92,7 @@ export class EntryIterator<Item> implements AsyncIterableIterator<Item> {
   private pages = 0
   /** Whether the caller has ended the iteration early, with `return`. */
   private isLeft = false
-  /** Why the last scan stopped: it passed the upper bound, or the page is full. */
-  private sawEnd = false
+  /** Whether the page that is being loaded is full. */
   private isFull = false
 
   constructor(
@@ -172,6 +173,7 @@ export class EntryIterator<Item> implements AsyncIterableIterator<Item> {
   /** Fills a page with at least one entry, unless the iteration ends. */
   private async load(page: EntryPage): Promise<void> {
     page.restart(Math.min(this.pageEntries, this.left), this.pageBytes)
+    this.work += this.pageBytes / PAGE_BYTES_PER_WORK
     this.pageEntries = Math.min(this.pageEntries * PAGE_GROWTH, PAGE_ENTRIES_MAX)
     this.pageBytes = Math.min(this.pageBytes * PAGE_GROWTH, PAGE_BYTES_MAX)
     this.isFull = false
@@ -180,8 +182,14 @@ export class EntryIterator<Item> implements AsyncIterableIterator<Item> {
     // single scan covers all partitions, which is quicker than a range read in each of them.
     const seeks = lower !== undefined || firstPartition === lastPartition
     const usesRangeReads = reverse || (this.pages === 0 && seeks)
+    const { timers } = this.ports
     try {
-      while (!this.isFull && !this.isDone) await (usesRangeReads ? this.readOn() : this.scanOn())
+      while (!this.isFull && !this.isDone) {
+        if (this.work > TURN_WORK && timers !== undefined) {
+          this.work = 0
+          await nextTurn(timers)
+        } else await (usesRangeReads ? this.readOn() : this.scanOn())
+      }
     } catch (error) {
       this.end()
       throw error
@@ -192,11 +200,6 @@ export class EntryIterator<Item> implements AsyncIterableIterator<Item> {
 
   /** Reads a short range in the current partition. */
   private readOn(): Promise<void> {
-    const { timers } = this.ports
-    if (this.work > TURN_WORK && timers !== undefined) {
-      this.work = 0
-      return nextTurn(timers)
-    }
     const { partition, afterKey, spare } = this
     const { lower, upper, reverse } = this.span
     const range: ShortRange = {
@@ -238,10 +241,20 @@ export class EntryIterator<Item> implements AsyncIterableIterator<Item> {
   private async scanOn(): Promise<void> {
     const { lastPartition, lower } = this.span
     const to = lower === undefined ? lastPartition : this.partition
-    this.sawEnd = false
+    this.work += 1
     const afterKey = this.afterKey ?? (lower && keyBelow(lower))
-    await this.cells.scan(this.partition, to, afterKey, this.visit, this.shape.parts.value)
-    if (!this.isFull) this.enter(this.sawEnd ? this.partition + 1 : to + 1)
+    const { value } = this.shape.parts
+    const skips = { isPastEnd: this.isPastEnd, withoutValues: !value }
+    await this.cells.scan(this.partition, to, afterKey, this.visit, value, skips)
+    if (!this.isFull) this.enter(to + 1)
+  }
+
+  /** The scan asks before it reads a value: one beyond the range may be large, or damaged. */
+  private readonly isPastEnd = (cell: Buffer, at: number): boolean => {
+    const { upper } = this.span
+    if (upper === undefined) return false
+    const from = at + CELL_HEADER_BYTES
+    return compareToKey(cell, from, from + cellKeyLength(cell, at), upper) >= 0
   }
 
   private readonly visit = (
@@ -251,14 +264,9 @@ export class EntryIterator<Item> implements AsyncIterableIterator<Item> {
     isKept: boolean,
   ): boolean => {
     if (this.isDone) return false
-    const { lower, upper } = this.span
+    const { lower } = this.span
     const from = at + CELL_HEADER_BYTES
     const to = from + cellKeyLength(cell, at)
-    if (upper !== undefined && compareToKey(cell, from, to, upper) >= 0) {
-      this.partition = partition
-      this.sawEnd = true
-      return false
-    }
     if (lower !== undefined && compareToKey(cell, from, to, lower) < 0) return true
     if (!isLive(cell, at, this.ports.clock)) return true
     if (this.spare.add(cell, at, partition, isKept)) return true

@@ -168,6 +168,8 @@ export class FakeCellStore implements CellStore {
     to: number,
     afterKey: Buffer | undefined,
     visit: (cell: Buffer, at: number, partition: number, isKept: boolean) => boolean,
+    _keeps?: boolean,
+    skips?: Parameters<CellStore['scan']>[5],
   ): Promise<void> {
     this.scans += 1
     await undefined
@@ -182,6 +184,7 @@ export class FakeCellStore implements CellStore {
       if (partition < from || partition > to) continue
       const key = cellKey(cell, 0)
       if (partition === from && afterKey !== undefined && key.compare(afterKey) <= 0) continue
+      if (skips?.isPastEnd?.(cell, 0)) continue
       const newest = this.stored.get(key.toString('latin1'))!.cell
       if (!this.show(newest, (shown, at) => visit(shown, at, partition, false))) return
       visited += 1

@@ -80,10 +80,12 @@ export class Scanner {
     afterKey: Buffer | undefined,
     visit: (cell: Buffer, at: number, partition: number, isKept: boolean) => boolean,
     keeps = false,
+    skips?: ScanOptions,
   ): Promise<void> {
     const onCell: OnCell = (cell, at, partition, isKept) =>
       visit(cell, at, partition, isKept) ? Visit.next : Visit.stop
-    return this.scanSpan(this.current, ScanSpan.between(from, to), { afterKey }, onCell, keeps)
+    const span = ScanSpan.between(from, to)
+    return this.scanSpan(this.current, span, { ...skips, afterKey }, onCell, keeps)
   }
 
   /** See `CellStore`. */

@@ -1,0 +1,42 @@
+import { type KeyValueStore, openStore } from '../../src'
+import { MemoryDisk, memoryPorts } from '../memory-disk'
+import { all, NOW_MS } from './support'
+
+const KEYS = Array.from({ length: 60 }, (_, i) => `key-${100 + i}`)
+
+/** Fills a store with values that lie outside its tables, and opens it again 10 ms later. */
+async function filled(valueBytes: number, damagedKey?: string): Promise<KeyValueStore> {
+  const disk = new MemoryDisk()
+  const options = { directory: '/data', sync: 'none' } as const
+  const store = await openStore(options, memoryPorts(disk, NOW_MS))
+  await Promise.all(KEYS.map((key) => store.set(key, Buffer.alloc(valueBytes, `<${key}>`))))
+  await store.set('key-expired', Buffer.alloc(valueBytes), { ttlMs: 5 })
+  await store.flush()
+  await store.close()
+  for (const [path, bytes] of damagedKey === undefined ? [] : disk.files) {
+    const at = bytes.indexOf(`<${damagedKey}>`)
+    if (at >= 0) disk.flipBit(path, at * 8)
+  }
+  return openStore(options, memoryPorts(disk, NOW_MS + 10))
+}
+
+test('entries: a large value is damaged: only an iteration that returns it fails', async () => {
+  const store = await filled(5_000, KEYS[40])
+  expect((await all(store.keys())).map(String)).toEqual(KEYS)
+  expect(await all(store.entries({ lt: KEYS[40] }))).toHaveLength(40)
+  expect(await all(store.entries({ gt: KEYS[40] }))).toHaveLength(19)
+  await expect(all(store.entries())).rejects.toMatchObject({ code: 'CASSIO_CORRUPT' })
+  await store.close()
+})
+
+test('entries: a long iteration never waits for the disk: other work still runs', async () => {
+  const store = await filled(50_000)
+  let seen = 0
+  let seenAtTurn = KEYS.length
+  for await (const _ of store.values()) {
+    seen += 1
+    if (seen === 2) setImmediate(() => (seenAtTurn = seen))
+  }
+  expect(seenAtTurn).toBeLessThan(KEYS.length)
+  await store.close()
+})
