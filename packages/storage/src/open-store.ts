@@ -31,21 +31,37 @@ export async function openStore(
   options: StoreOptions,
   ports: StorePorts = nodePorts(),
 ): Promise<KeyValueStore> {
-  const { partitionOf, partitions } = parseStoreOptions(options)
-  const cells = await openCellStore(options, ports)
+  const settings = parseStoreOptions(options)
+  const { partitionOf, partitions } = settings
+  const cells = await openDirectory(settings, options, ports, true)
   const { clock, timers } = ports
   return new KeyValueStore(cells, { clock, timers, partitionOf, partitions })
 }
 
 /** Like `openStore`, but opens the underlying cell store, whose caller supplies the stamps. */
 export async function openCellStore(options: StoreOptions, given: StorePorts): Promise<CellStore> {
-  const settings = parseStoreOptions(options)
-  // A node's disk already rereads, and wrapping it would hide its watermarks.
-  const isOfNode = watermarksOf(given.disk) !== undefined
-  const ports = isOfNode ? given : { ...given, disk: new RereadingDisk(given, settings.directory) }
+  return openDirectory(parseStoreOptions(options), options, given, false)
+}
+
+/**
+ * @param usesRealPath Keeps the store in the directory that it has locked, even if the program
+ *   changes its working directory, or a symbolic link in the path gets another target.
+ */
+async function openDirectory(
+  parsed: StoreSettings,
+  options: StoreOptions,
+  given: StorePorts,
+  usesRealPath: boolean,
+): Promise<CellStore> {
+  let { directory } = parsed
   try {
-    await ports.disk.makeDirectory(settings.directory)
-    const lock = await ports.disk.lock(`${settings.directory}/LOCK`)
+    await given.disk.makeDirectory(directory)
+    if (usesRealPath && given.disk.realPath) directory = await given.disk.realPath(directory)
+    const settings = { ...parsed, directory }
+    // A node's disk already rereads, and wrapping it would hide its watermarks.
+    const isOfNode = watermarksOf(given.disk) !== undefined
+    const ports = isOfNode ? given : { ...given, disk: new RereadingDisk(given, directory) }
+    const lock = await ports.disk.lock(`${directory}/LOCK`)
     try {
       return await openLocked(settings, options.featureLevelMax ?? Infinity, ports, lock)
     } catch (error) {
@@ -56,7 +72,7 @@ export async function openCellStore(options: StoreOptions, given: StorePorts): P
       throw error
     }
   } catch (error) {
-    throw asOpeningError(settings.directory, error)
+    throw asOpeningError(parsed.directory, error)
   }
 }
 

@@ -26,6 +26,11 @@ export interface Disk {
   /** Creates a directory and its parents, if they are missing. They are durable on return. */
   makeDirectory(path: string): Promise<void>
   /**
+   * The absolute path of an existing directory, without symbolic links. A disk that has neither a
+   * working directory nor such links omits this.
+   */
+  realPath?(path: string): Promise<string>
+  /**
    * Atomically replaces `to` by `from`. This is durable only after `syncDirectory` of the folder.
    * If both names belong to the same file, nothing happens and both stay. Close `to` first: Windows
    * cannot replace a file that is open.

@@ -137,6 +137,11 @@ export class NodeDisk implements Disk {
     }
   }
 
+  realPath(path: string): Promise<string> {
+    // Some drives on Windows, such as RAM disks, cannot tell the real path.
+    return promises.realpath(path).catch(() => resolve(path))
+  }
+
   rename(from: string, to: string): Promise<void> {
     const guard = this.guards.of(to)
     // Each retry checks the guard, because the lock may be lost in the pause before it.
