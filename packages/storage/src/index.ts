@@ -55,7 +55,7 @@ export type { RangePage, RangeSink, ShortRange } from './engine/range/short-rang
 export { RANGE_KEYS_MAX } from './engine/range/short-range'
 export type { ScanRange } from './engine/scan/scan-span'
 export type { StoreView } from './engine/store-view'
-export { removeIfThere, syncDirectory, syncFile } from './file-operations'
+export { linkOrCopy, removeIfThere, syncDirectory, syncFile } from './file-operations'
 export { InlineWrites } from './inline-writes'
 export type { TableDamage, VerifyResult } from './jobs/job'
 export * from './key-value/key-value-store'

@@ -1,5 +1,5 @@
 import { type Disk, unlessMissing } from '@cassiopeia/env'
-import { removeIfThere, syncDirectory } from '@cassiopeia/storage'
+import { linkOrCopy, removeIfThere, syncDirectory } from '@cassiopeia/storage'
 
 /** An operator creates this file to make one start trust whatever can be read. */
 export const ACCEPT_FILE = 'accept-damage'
@@ -39,7 +39,7 @@ export class SetAside {
     for (const path of paths) {
       if (this.linked.has(path)) continue
       this.linked.add(path)
-      await unlessMissing(this.disk.link(path, this.pathFor(path)))
+      await unlessMissing(linkOrCopy(this.disk, path, this.pathFor(path)))
     }
   }
 

@@ -3,7 +3,7 @@ import { cellKey, FeatureLevel, isTombstone, keyHash, reconcile } from '@cassiop
 import { decodeSegmentHeader, SEGMENT_HEADER_BYTES } from '../commit-log/format'
 import { groupDisjoint } from '../compaction/tiers'
 import { segmentName, tableName } from '../file-names'
-import { syncDirectory } from '../file-operations'
+import { linkOrCopy, syncDirectory } from '../file-operations'
 import { JobOutput } from '../jobs/job-output'
 import { Drops } from '../manifest/drops'
 import { decodeManifest, encodeManifest, type ManifestState } from '../manifest/format'
@@ -312,7 +312,8 @@ class Salvage {
     const unlisted = this.files.filter(({ path, suffix }) => suffix === '' && !listed.has(path))
     for (const path of [`${directory}/MANIFEST`, ...unlisted.map((file) => file.path)]) {
       const kept = `${path}.salvaged-${wallMs}`
-      await unlessMissing(this.disk.link(path, kept).then(() => this.report.kept.push(kept)))
+      const keeping = linkOrCopy(this.disk, path, kept)
+      await unlessMissing(keeping.then(() => this.report.kept.push(kept)))
     }
     for (const folder of ['', '/commit-log', '/tables']) {
       await syncDirectory(this.disk, directory + folder)

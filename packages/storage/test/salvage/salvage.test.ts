@@ -61,6 +61,14 @@ test('salvage: a bit of another file has flipped too: little is lost, and that i
   }
 })
 
+test('salvage: the file system has no hard links: the unused files are copied', async () => {
+  const [disk, linking] = [world.disk.copy(), world.disk.copy()]
+  jest.spyOn(disk, 'link').mockRejectedValue(Object.assign(new Error(), { code: 'ENOTSUP' }))
+  const report = await salvage(disk)
+  expect(report).toEqual(await salvage(linking))
+  for (const path of report.kept) expect(disk.find(path)).toEqual(linking.find(path))
+})
+
 test('salvage: some keys are not wanted: their cells stay away', async () => {
   const disk = world.disk.copy()
   const keysOf = async (of: MemoryDisk) => (await cellsOf(of)).map((cell) => `${cellKey(cell, 0)}`)
