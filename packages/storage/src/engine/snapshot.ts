@@ -1,8 +1,8 @@
-import { type Disk, systemCode } from '@cassiopeia/env'
+import type { Disk } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
 import type { LogWriter } from '../commit-log/writer'
-import { syncDirectory } from '../file-operations'
-import { encodeManifest } from '../manifest/format'
+import { lacksHardLinks, removeIfThere, syncDirectory } from '../file-operations'
+import { encodeManifest, type ManifestState } from '../manifest/format'
 import { writeRecord } from '../record-file'
 import { segmentOf } from '../values/value-file-id'
 import type { TableSet } from './versions/table-set'
@@ -12,6 +12,8 @@ export interface SnapshotParts {
   readonly ports: { readonly disk: Disk }
   readonly tables: TableSet
 }
+
+const FOLDERS: readonly string[] = ['commit-log', 'tables']
 
 /**
  * Takes a snapshot by hard-linking the files of a store into `directory`.
@@ -29,54 +31,87 @@ export async function takeSnapshot(
   directory: string,
 ): Promise<void> {
   await disk.makeDirectory(directory)
-  if ((await disk.list(directory)).length > 0) {
-    throw new CassioError('CASSIO_STORAGE', `a snapshot needs an empty directory: ${directory}`)
-  }
-  await disk.makeDirectory(`${directory}/commit-log`)
-  await disk.makeDirectory(`${directory}/tables`)
+  await checkEmpty(disk, directory)
+  for (const folder of FOLDERS) await disk.makeDirectory(`${directory}/${folder}`)
+  const target = new Target(disk, directory)
   let written: Promise<void> | undefined
   // This waits for pending writes first, so that the snapshot has them.
-  await committer.between(async () => {
+  const sealed = committer.between(async () => {
     await log.seal()
     await new Promise<void>((resumeWrites, reject) => {
       // No edit of the manifest may run while the files are linked.
       written = tables.between(async (state) => {
-        for (const path of log.sealedPaths(state.logFirst)) {
-          await linkInto(disk, path, `${directory}/commit-log`)
-        }
+        for (const path of log.sealedPaths(state.logFirst)) await target.link(path, 'commit-log')
         resumeWrites()
-        await linkNamedFiles(disk, tables, directory)
-        await writeRecord(disk, `${directory}/MANIFEST`, encodeManifest(state))
+        await target.finish(tables, state)
       })
       written.catch(reject)
     })
   })
-  await written
-}
-
-async function linkNamedFiles(disk: Disk, tables: TableSet, directory: string): Promise<void> {
-  for (const { file } of tables.state.valueFiles) {
-    const folder = segmentOf(file) === undefined ? 'tables' : 'commit-log'
-    await linkInto(disk, tables.values.pathOf(file), `${directory}/${folder}`)
-  }
-  for (const { info } of tables.state.tables) {
-    await linkInto(disk, tables.pathOf(info.number), `${directory}/tables`)
-  }
-  await syncDirectory(disk, `${directory}/commit-log`)
-  await syncDirectory(disk, `${directory}/tables`)
-}
-
-/** Errors of file systems without hard links, such as FAT, exFAT and some network shares. */
-const NO_HARD_LINK_CODES: readonly unknown[] = Object.freeze(['EPERM', 'ENOTSUP', 'ENOSYS'])
-
-async function linkInto(disk: Disk, path: string, directory: string): Promise<void> {
   try {
-    await disk.link(path, `${directory}${path.slice(path.lastIndexOf('/'))}`)
+    await sealed
+    await written
   } catch (error) {
-    if (!NO_HARD_LINK_CODES.includes(systemCode(error))) throw error
-    const message =
-      `the file system of ${directory} has no hard links, which snapshots need; ` +
-      'close the store and copy its directory instead'
-    throw new CassioError('CASSIO_STORAGE', message, {}, { cause: error })
+    await written?.catch(() => {})
+    // The first error explains why the snapshot has failed.
+    await target.abandon().catch(() => {})
+    throw error
+  }
+}
+
+/** Refuses a directory that has more than the empty folders which a failed snapshot leaves. */
+async function checkEmpty(disk: Disk, directory: string): Promise<void> {
+  for (const name of await disk.list(directory)) {
+    if (FOLDERS.includes(name) && (await disk.list(`${directory}/${name}`)).length === 0) continue
+    throw new CassioError('CASSIO_STORAGE', `a snapshot needs an empty directory: ${directory}`)
+  }
+}
+
+/** The directory of a snapshot, and the files that this snapshot has made there. */
+class Target {
+  private readonly links: string[] = []
+  private mayHaveManifest = false
+
+  constructor(
+    private readonly disk: Disk,
+    private readonly directory: string,
+  ) {}
+
+  async link(path: string, folder: string): Promise<void> {
+    const link = `${this.directory}/${folder}${path.slice(path.lastIndexOf('/'))}`
+    try {
+      await this.disk.link(path, link)
+    } catch (error) {
+      if (!lacksHardLinks(error)) throw error
+      const message =
+        `the file system of ${this.directory} has no hard links, which snapshots need; ` +
+        'close the store and copy its directory instead'
+      throw new CassioError('CASSIO_STORAGE', message, {}, { cause: error })
+    }
+    this.links.push(link)
+  }
+
+  async finish(tables: TableSet, state: ManifestState): Promise<void> {
+    const { disk, directory } = this
+    for (const { file } of state.valueFiles) {
+      const folder = segmentOf(file) === undefined ? 'tables' : 'commit-log'
+      await this.link(tables.values.pathOf(file), folder)
+    }
+    for (const { info } of state.tables) await this.link(tables.pathOf(info.number), 'tables')
+    for (const folder of FOLDERS) await syncDirectory(disk, `${directory}/${folder}`)
+    this.mayHaveManifest = true
+    await writeRecord(disk, `${directory}/MANIFEST`, encodeManifest(state))
+  }
+
+  /** Removes the files, which would hold disk space and stand in the way of another attempt. */
+  async abandon(): Promise<void> {
+    const { disk, directory } = this
+    if (this.mayHaveManifest) {
+      // The manifest goes first, so that an incomplete copy never opens.
+      await removeIfThere(disk, `${directory}/MANIFEST`)
+      await removeIfThere(disk, `${directory}/MANIFEST.aside`)
+      await syncDirectory(disk, directory)
+    }
+    for (const link of this.links) await removeIfThere(disk, link)
   }
 }

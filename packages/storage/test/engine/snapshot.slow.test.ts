@@ -81,6 +81,29 @@ describe('snapshot', () => {
     })
   })
 
+  test.each(['link', 'rename'] as const)('snapshot: a %s fails: can be repeated', async (call) => {
+    const { sim, node } = simulate(1)
+    await sim.run(async () => {
+      const model = new Model()
+      const client = await openClient(node.ports)
+      await writeAll(client, cellsOf(5, 1), model)
+      await client.store.flush()
+      await writeAll(client, cellsOf(3, 2), model)
+      const failure = Object.assign(new Error('ENOSPC'), { code: 'ENOSPC' })
+      const { disk } = node.ports
+      const perform = disk[call].bind(disk)
+      const spy = jest.spyOn(disk, call).mockImplementation(async (from, to) => {
+        if (/^\/copy\/(tables|MANIFEST)/.test(to)) throw failure
+        await perform(from, to)
+      })
+      await expect(client.store.snapshot('/copy')).rejects.toThrow()
+      spy.mockRestore()
+      expect(node.disk.paths().filter((path) => /^\/copy\/.*\./.test(path))).toEqual([])
+      await client.store.snapshot('/copy')
+      await expectSame(await openClient(node.ports, { directory: '/copy' }), model)
+    })
+  })
+
   test('snapshot: of an empty store, and of a copy: open', async () => {
     const { sim, node } = simulate(1)
     await sim.run(async () => {
