@@ -94,6 +94,8 @@ export class LogWriter {
   /** Whether the last attempt to create a segment failed, and may have left a file behind. */
   private halfMade = false
   private syncTimer: Timer | undefined
+  /** Unfinished periodic syncs. With more than one the disk is an interval behind: writes wait. */
+  private periodicSyncs = 0
   private readonly inline: InlineWrites
   private readonly inlineSyncs = new InlineSyncs(() => this.ports.usage?.loopActiveMs() ?? 0)
   private readonly preallocatedBytesMax: number
@@ -152,6 +154,7 @@ export class LogWriter {
     forceRoll: boolean,
     checksums: Checksums | undefined,
   ): Promise<void> {
+    if (this.periodicSyncs > 1) await this.sync()
     if (this.mustRoll(forceRoll)) await this.roll()
     const segment = this.current
     invariant(segment !== undefined, 'there is a segment to append to')
@@ -189,7 +192,7 @@ export class LogWriter {
    */
   takesNow(bytes: number, forceRoll: boolean): boolean {
     if (this.mustRoll(forceRoll) || !this.inline.takes(bytes)) return false
-    if (this.settings.sync !== 'group') return true
+    if (this.settings.sync !== 'group') return this.periodicSyncs <= 1
     const { clock, runBlocking } = this.ports
     if (runBlocking === undefined || !this.current!.maySyncNow(bytes)) return false
     return this.inlineSyncs.takes(bytes, clock.monotonicMs())
@@ -414,8 +417,12 @@ export class LogWriter {
       this.syncTimer = undefined
       const current = this.current
       if (current === undefined || current.durableBytes === current.bytes) return
-      // `syncSegment` has reported the failure.
-      this.syncSegment(current).catch(() => {})
+      this.periodicSyncs += 1
+      const ended = () => {
+        this.periodicSyncs -= 1
+      }
+      // `syncSegment` reports a failure.
+      this.syncSegment(current).then(ended, ended)
     })
   }
 }

@@ -6,6 +6,35 @@ const MODES = ['group', 'periodic', 'none'] as const
 const INTERVAL_MS = 1_000_000
 
 describe('sync', () => {
+  test.each([0, 4_096])(
+    'sync: a periodic sync hangs: writes wait after two intervals (inline up to %d bytes)',
+    async (inlineWriteBytesMax) => {
+      const { sim, node } = simulate(1)
+      const plain = recordingDisk(node.ports.disk, [])
+      let stall: Promise<void> | undefined
+      const open: typeof plain.open = async (path, mode) => {
+        const file = await plain.open(path, mode)
+        return { ...file, sync: () => Promise.resolve(stall).then(file.sync) }
+      }
+      await sim.run(async () => {
+        const ports = { ...node.ports, disk: { ...plain, open } }
+        const client = await openClient(ports, { sync: 'periodic', inlineWriteBytesMax })
+        await client.write(makeCell({ key: 'first', ms: 1 }))
+        stall = sim.sleep(10_000)
+        let acknowledged = 0
+        for (let i = 0; i < 20; i += 1) {
+          void client.write(makeCell({ key: `key-${i}`, ms: 1 })).then(() => (acknowledged += 1))
+          await sim.sleep(300)
+        }
+        expect(acknowledged).toBeLessThanOrEqual(8)
+        await stall
+        await sim.sleep(1_000)
+        expect(acknowledged).toBe(20)
+        await client.store.close()
+      })
+    },
+  )
+
   for (const sync of MODES) {
     testSeeds(
       `sync: power is cut afterwards: all that was given is there (${sync})`,
