@@ -13,7 +13,7 @@ import {
   keyHash,
 } from '@cassiopeia/protocol'
 import type { StoreStats } from '../src'
-import { segmentName, tableName } from '../src/file-names'
+import { tableName } from '../src/file-names'
 import { decodeManifest } from '../src/manifest/format'
 import { readRecord } from '../src/record-file'
 import { valueFilePath } from '../src/values/value-file-id'
@@ -346,11 +346,11 @@ export async function expectIntact(run: CrashWorkload): Promise<void> {
       expect(await client.store.verify()).toMatchObject({ damages: [] })
       expect(client.store.stats().damages).toEqual([])
       await client.store.close()
-      await expectNoOrphans(node, { closedAfterFlush: true })
+      await expectNoOrphans(node)
       const again = await openClient(node.ports, TINY)
       await expectRight(again, node, allowed)
       await again.store.close()
-      await expectNoOrphans(node, { closedAfterFlush: false })
+      await expectNoOrphans(node)
       for (const snapshot of run.snapshots) {
         const copy = await openClient(node.ports, { ...TINY, directory: snapshot.directory })
         await expectRight(copy, node, snapshot.allowed)
@@ -372,24 +372,15 @@ async function expectWhole(client: TestClient, group: readonly Buffer[]): Promis
   expect([0, values.length]).toContain(found.length)
 }
 
-/**
- * Checks that the manifest knows every file of the store.
- *
- * @param closedAfterFlush If true, the segment with the last batch is still there although nothing
- *   needs it.
- */
-async function expectNoOrphans(
-  node: SimProcess,
-  { closedAfterFlush }: { closedAfterFlush: boolean },
-): Promise<void> {
+/** Checks that the manifest knows every file of the store. */
+async function expectNoOrphans(node: SimProcess): Promise<void> {
   const { disk } = node.ports
   const manifest = decodeManifest((await readRecord(disk, `${DIRECTORY}/MANIFEST`))!)
-  const { logFirst, tables, valueFiles } = manifest
+  const { tables, valueFiles } = manifest
   const directories = { log: `${DIRECTORY}/commit-log`, tables: `${DIRECTORY}/tables` }
   const expected = [
     ...tables.map(({ info }) => `${directories.tables}/${tableName(info.number)}`),
     ...valueFiles.map(({ file }) => valueFilePath(directories, file)),
-    ...(closedAfterFlush ? [`${directories.log}/${segmentName(logFirst - 1)}`] : []),
   ]
   const files: string[] = []
   for (const directory of [directories.log, directories.tables]) {

@@ -92,6 +92,7 @@ export class Flusher {
   /** Set if `wake` was called during `run`, which may have missed the new work and must repeat. */
   private again = false
   private closed = false
+  private waiters: { readonly mem: MemtableWithLog; readonly resolve: () => void }[] = []
 
   constructor(private readonly parts: FlusherParts) {
     this.lastBegunMs = parts.clock.monotonicMs()
@@ -108,16 +109,21 @@ export class Flusher {
     }
     this.running = this.run().finally(() => {
       this.running = undefined
+      for (const { resolve } of this.waiters.splice(0)) resolve()
       if (!this.again) return
       this.again = false
       this.wake()
     })
   }
 
-  /** Resolves when no memtable waits, or when flushing has failed or been closed. */
-  async idle(): Promise<void> {
+  /**
+   * Resolves when `mem` is flushed, or when flushing has failed or been closed. It does not wait
+   * for later memtables, because under load there may always be one.
+   */
+  async attempt(mem: MemtableWithLog): Promise<void> {
     this.wake()
-    await this.running
+    if (this.running === undefined) return
+    await new Promise<void>((resolve) => this.waiters.push({ mem, resolve }))
   }
 
   /** Runs `action`. Meanwhile, every full memtable is written to tables, at full speed. */
@@ -154,7 +160,10 @@ export class Flusher {
     let attempts = 0
     while (memtables.length > 1 && !this.closed) {
       try {
-        await this.flush(memtables[0]!)
+        const oldest = memtables[0]!
+        await this.flush(oldest)
+        for (const { mem, resolve } of this.waiters) if (mem === oldest) resolve()
+        this.waiters = this.waiters.filter(({ mem }) => mem !== oldest)
         attempts = 0
       } catch (error) {
         if (this.closed) return

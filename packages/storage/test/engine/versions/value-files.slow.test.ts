@@ -109,7 +109,7 @@ describe('value files', () => {
       for (let i = 0; i < 200; i += 1) await write(`small-${i}`, 200)
       await client.store.flush()
       expect((await manifestOf(node)).valueFiles).toEqual([])
-      expect(await node.ports.disk.list(DIRECTORIES.log)).toHaveLength(1)
+      expect(await node.ports.disk.list(DIRECTORIES.log)).toEqual([])
     })
   })
 
