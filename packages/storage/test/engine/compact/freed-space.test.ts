@@ -1,0 +1,64 @@
+import type { SimProcess, Simulation } from '@cassiopeia/env'
+import { type KeyValueStore, openStore } from '../../../src'
+import { simulate, type TestOptions } from '../../support'
+
+interface World {
+  readonly sim: Simulation
+  readonly node: SimProcess
+  readonly store: KeyValueStore
+  readonly usedBytes: () => number
+  readonly fill: (prefix: string, count: number, bytes: number, ttlMs?: number) => Promise<void>
+}
+
+function withStore(options: TestOptions, run: (world: World) => Promise<void>): Promise<void> {
+  const { sim, node } = simulate(1)
+  const { disk } = node
+  const random = sim.random('values')
+  return sim.run(async () => {
+    const common = { directory: '/data', memtableBytes: 262_144, diskReserveBytes: 0 }
+    const store = await openStore({ ...common, ...options }, node.ports)
+    const usedBytes = () => disk.paths().reduce((sum, path) => sum + disk.peek(path).length, 0)
+    const fill: World['fill'] = async (prefix, count, bytes, ttlMs) => {
+      for (let i = 0; i < count; i += 1) {
+        await store.set(`${i}${prefix}`, random.bytes(bytes), ttlMs ? { ttlMs } : {})
+      }
+    }
+    await run({ sim, node, store, usedBytes, fill })
+    await store.close()
+  })
+}
+
+describe('freed space', () => {
+  test('freed space: a few large values in tables are deleted: a merge removes them', () =>
+    withStore({ valueFileBytesMin: 0 }, async ({ sim, store, usedBytes, fill }) => {
+      await fill('a', 12, 100_000)
+      await store.compact()
+      for (let i = 0; i < 12; i += 1) await store.del(`${i}a`)
+      await store.flush()
+      await sim.sleep(10_000)
+      expect(usedBytes()).toBeLessThan(100_000)
+    }))
+
+  test('freed space: compact has resolved: the old files are gone', () =>
+    withStore({ valueFileBytesMin: 0, tableBytes: 4_096 }, async (world) => {
+      const { sim, store, usedBytes, fill } = world
+      await fill('a', 40, 5_000)
+      await store.compact()
+      const bytes = usedBytes()
+      await sim.sleep(1_000)
+      expect(usedBytes()).toBe(bytes)
+    }))
+
+  test('freed space: a full merge does not fit on the disk: expired values go all the same', () =>
+    withStore({}, async ({ sim, node, store, usedBytes, fill }) => {
+      await fill('a', 100, 2_000)
+      await store.compact()
+      await fill('b', 20, 2_000, 5_000)
+      await store.flush()
+      await sim.sleep(1_000)
+      node.disk.faults.quotaBytes = usedBytes() + 20_000
+      await expect(fill('c', 1, 50_000)).rejects.toMatchObject({ code: 'CASSIO_DISK_FULL' })
+      await sim.sleep(10_000)
+      expect(store.stats().cells).toBe(100)
+    }))
+})
