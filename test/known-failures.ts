@@ -62,14 +62,14 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
   {
     file: 'test/sim/slow-nodes/slow-nodes.test.ts',
     test: 'slow nodes: seeds: calls end in time',
-    seed: 2891,
+    seed: 256,
     symptom: /slow-node-felt: sdk at ONE: set: \d+ of/,
     cause:
       'The disks of four of five nodes stall, so all nodes report a lag, and the SDK avoids none ' +
       'for it. A stalled node has no stamps, and no majority to hand a write to. So a few sets at ' +
       'ONE wait for one attempt, 250 ms, before they go to another node. None fails. ' +
-      'With the same fault, one get takes 771 ms in seed 2521, and one set 760 ms in seed 1284. ' +
-      'That is the time of three attempts, but it is not traced.',
+      'With the same fault, single calls have also taken up to 771 ms. That is the time of three ' +
+      'attempts, but it is not traced.',
   },
   {
     file: 'test/sim/slow-nodes/slow-nodes.test.ts',
