@@ -61,4 +61,18 @@ describe('freed space', () => {
       await sim.sleep(10_000)
       expect(store.stats().cells).toBe(100)
     }))
+
+  test('freed space: the first run with expired values does not fit: the next one goes', () =>
+    withStore({}, async ({ sim, node, store, usedBytes, fill }) => {
+      await fill('a', 20, 2_000)
+      await fill('b', 30, 2_000, 4_000)
+      await store.compact()
+      await fill('c', 20, 2_000, 5_000)
+      await store.flush()
+      await sim.sleep(1_000)
+      node.disk.faults.quotaBytes = usedBytes() + 20_000
+      await expect(fill('d', 1, 50_000)).rejects.toMatchObject({ code: 'CASSIO_DISK_FULL' })
+      await sim.sleep(15_000)
+      expect(store.stats().cells).toBe(20)
+    }))
 })
