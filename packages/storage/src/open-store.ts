@@ -10,6 +10,7 @@ import { StoreEngine } from './engine/store-engine'
 import { FileCache } from './engine/versions/file-cache'
 import { TableSet } from './engine/versions/table-set'
 import { Replayer } from './engine/write/replayer'
+import { WAITING_MAX } from './engine/write/write-delay'
 import { KeyValueStore } from './key-value/key-value-store'
 import { Manifest } from './manifest/manifest'
 import { ChunkPool } from './memtable/chunk-pool'
@@ -19,6 +20,9 @@ import type { CellStore } from './store'
 import { BlockCache } from './table/block-cache'
 import { segmentFile } from './values/value-file-id'
 import { watermarksOf } from './watermarks'
+
+/** Each opening that writes adds a short segment. A store that finds more of them flushes. */
+const SHORT_SEGMENTS_MAX = 32
 
 /**
  * Opens the key-value store in `options.directory`, and creates the directory when it is missing.
@@ -138,11 +142,20 @@ async function openLocked(
     )
     space.mergeHeadroom = () => mergeHeadroomOf(tables.state)
     space.unflushedBytes = () => memtables.reduce((sum, { usedBytes }) => sum + usedBytes, 0)
+    space.lacksMemory = () =>
+      memtables.length > WAITING_MAX && memtables.at(-1)!.usedBytes >= settings.memtableBytes
     await space.measure()
     engine = new StoreEngine(
       { settings, ports, lock, tables, cache, space, memtables, pool, recovered, rule },
       log,
     )
+    const isScattered = log.segments - log.bytes / settings.segmentBytes > SHORT_SEGMENTS_MAX
+    if (!space.full && (isScattered || space.unflushedBytes() > settings.memoryBytesMax)) {
+      // The flusher reports its own failures, and tries again.
+      const flushed = engine.flush().catch(() => {})
+      // A brief program would cancel the flush by closing the store. A node runs long enough.
+      if (watermarksOf(disk) === undefined) await flushed
+    }
     return engine
   } catch (error) {
     space.close()

@@ -52,6 +52,8 @@ export class DiskSpaceMonitor {
   mergeHeadroom: () => MergeHeadroom = () => ({ tableBytes: 0, valueBytes: 0 })
   /** The size of the memtables. */
   unflushedBytes: () => number = () => 0
+  /** Whether all memtables are full, so that only a flush makes room for more writes. */
+  lacksMemory: () => boolean = () => false
   /** Bytes that removals may still use while the disk is full. */
   private forRemovals = 0
   /** The bytes of the removals since the disk has become full. */
@@ -202,6 +204,11 @@ export class DiskSpaceMonitor {
 
   private setFree(): void {
     if (!this.full) return
+    // Free bytes do not show a quota or a lack of inodes. A flush must prove that there is room.
+    if (this.lacksMemory()) {
+      this.setFull()
+      return
+    }
     this.full = false
     this.ports.logger.info('the disk has room: all writes are taken again', {
       directory: this.directory,
