@@ -26,8 +26,8 @@ export interface Disk {
   /** Creates a directory and its parents, if they are missing. They are durable on return. */
   makeDirectory(path: string): Promise<void>
   /**
-   * The absolute path of an existing directory, without symbolic links. A disk that has neither a
-   * working directory nor such links omits this.
+   * The absolute path of a directory, without symbolic links. The directory need not exist. A disk
+   * that has neither a working directory nor such links omits this.
    */
   realPath?(path: string): Promise<string>
   /**

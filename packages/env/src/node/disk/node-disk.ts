@@ -17,7 +17,7 @@ import {
   writev,
   writevSync,
 } from 'node:fs'
-import { dirname, resolve } from 'node:path'
+import { basename, dirname, join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import type { Disk, DiskFile, DiskLock } from '../../ports/disk'
 import { type Logger, silentLogger } from '../../ports/logger'
@@ -120,7 +120,8 @@ export class NodeDisk implements Disk {
   }
 
   async makeDirectory(path: string): Promise<void> {
-    const target = resolve(path)
+    // `resolve` would misread a `..` that follows a symbolic link.
+    const target = await this.realPath(path)
     const firstCreated = makePrivateDirectory(target)
     // A new directory is durable once its parent is synced. The parent is synced even if nothing
     // was created: an earlier process may have died between creating the directory and that sync.
@@ -137,9 +138,14 @@ export class NodeDisk implements Disk {
     }
   }
 
-  realPath(path: string): Promise<string> {
-    // Some drives on Windows, such as RAM disks, cannot tell the real path.
-    return promises.realpath(path).catch(() => resolve(path))
+  async realPath(path: string): Promise<string> {
+    try {
+      return await promises.realpath(path)
+    } catch {
+      // The path is missing, or on a drive that cannot tell, such as a RAM disk on Windows.
+      const parent = dirname(path)
+      return parent === path ? resolve(path) : join(await this.realPath(parent), basename(path))
+    }
   }
 
   rename(from: string, to: string): Promise<void> {
