@@ -168,6 +168,10 @@ export async function openNodeParts(
   view: () => ClusterView | undefined = () => undefined,
 ): Promise<NodeParts> {
   let ports = withoutShortcuts(given.ports ?? nodePortsWithHttp(), given.shortcutsOff)
+  // A change of the working directory, or of a link in the path, must not move a running node.
+  if (ports.disk.realPath) {
+    given = { ...given, dataDirectory: await ports.disk.realPath(given.dataDirectory) }
+  }
   ports = { ...ports, disk: new RereadingDisk(ports, given.dataDirectory) }
   if (given.addedLatencyMs > 0) {
     const { withAddedLatency } = require('./added-latency') as typeof import('./added-latency')
