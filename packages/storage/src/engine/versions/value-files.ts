@@ -122,7 +122,10 @@ export class ValueFile implements CacheOwner {
       cache.hits += 1
       return entry
     }
-    if (this.faults.has(location.at)) return Find.damaged
+    const fault = this.faults.get(location.at)
+    // A missing file may come back, so the next read looks for it again.
+    if (fault === MISSING) this.faults.delete(location.at)
+    if (fault !== undefined) return Find.damaged
     this.wanted = location
     return Find.load
   }
