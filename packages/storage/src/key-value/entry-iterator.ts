@@ -244,7 +244,7 @@ export class EntryIterator<Item> implements AsyncIterableIterator<Item> {
     this.work += 1
     const afterKey = this.afterKey ?? (lower && keyBelow(lower))
     const { value } = this.shape.parts
-    const skips = { isPastEnd: this.isPastEnd, withoutValues: !value }
+    const skips = { isPastEnd: this.isPastEnd, isUnwanted: this.isUnwanted, withoutValues: !value }
     await this.cells.scan(this.partition, to, afterKey, this.visit, value, skips)
     if (!this.isFull) this.enter(to + 1)
   }
@@ -257,6 +257,16 @@ export class EntryIterator<Item> implements AsyncIterableIterator<Item> {
     return compareToKey(cell, from, from + cellKeyLength(cell, at), upper) >= 0
   }
 
+  /** Whether a cell has no value now or lies below the range. An ended scan must reach `visit`. */
+  private readonly isUnwanted = (cell: Buffer, at: number): boolean => {
+    if (this.isDone) return false
+    if (!isLive(cell, at, this.ports.clock)) return true
+    const { lower } = this.span
+    if (lower === undefined) return false
+    const from = at + CELL_HEADER_BYTES
+    return compareToKey(cell, from, from + cellKeyLength(cell, at), lower) < 0
+  }
+
   private readonly visit = (
     cell: Buffer,
     at: number,
@@ -264,14 +274,10 @@ export class EntryIterator<Item> implements AsyncIterableIterator<Item> {
     isKept: boolean,
   ): boolean => {
     if (this.isDone) return false
-    const { lower } = this.span
-    const from = at + CELL_HEADER_BYTES
-    const to = from + cellKeyLength(cell, at)
-    if (lower !== undefined && compareToKey(cell, from, to, lower) < 0) return true
-    if (!isLive(cell, at, this.ports.clock)) return true
     if (this.spare.add(cell, at, partition, isKept)) return true
     this.partition = partition
-    this.afterKey = copyOfRange(cell, from, to)
+    const from = at + CELL_HEADER_BYTES
+    this.afterKey = copyOfRange(cell, from, from + cellKeyLength(cell, at))
     this.isFull = true
     return false
   }

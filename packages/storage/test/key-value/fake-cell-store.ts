@@ -186,7 +186,8 @@ export class FakeCellStore implements CellStore {
       if (partition === from && afterKey !== undefined && key.compare(afterKey) <= 0) continue
       if (skips?.isPastEnd?.(cell, 0)) continue
       const newest = this.stored.get(key.toString('latin1'))!.cell
-      if (!this.show(newest, (shown, at) => visit(shown, at, partition, false))) return
+      const isWanted = skips?.isUnwanted?.(newest, 0) !== true
+      if (isWanted && !this.show(newest, (shown, at) => visit(shown, at, partition, false))) return
       visited += 1
       if (visited % SCAN_TURN_CELLS === 0) await new Promise((resolve) => setImmediate(resolve))
     }

@@ -5,12 +5,15 @@ import { all, NOW_MS } from './support'
 const KEYS = Array.from({ length: 60 }, (_, i) => `key-${100 + i}`)
 
 /** Fills a store with values that lie outside its tables, and opens it again 10 ms later. */
-async function filled(valueBytes: number, damagedKey?: string): Promise<KeyValueStore> {
-  const disk = new MemoryDisk()
+async function filled(
+  valueBytes: number,
+  damagedKey?: string,
+  disk = new MemoryDisk(),
+): Promise<KeyValueStore> {
   const options = { directory: '/data', sync: 'none' } as const
   const store = await openStore(options, memoryPorts(disk, NOW_MS))
   await Promise.all(KEYS.map((key) => store.set(key, Buffer.alloc(valueBytes, `<${key}>`))))
-  await store.set('key-expired', Buffer.alloc(valueBytes), { ttlMs: 5 })
+  await store.set('key-expired', Buffer.alloc(valueBytes, '<key-expired>'), { ttlMs: 5 })
   await store.flush()
   await store.close()
   for (const [path, bytes] of damagedKey === undefined ? [] : disk.files) {
@@ -26,6 +29,27 @@ test('entries: a large value is damaged: only an iteration that returns it fails
   expect(await all(store.entries({ lt: KEYS[40] }))).toHaveLength(40)
   expect(await all(store.entries({ gt: KEYS[40] }))).toHaveLength(19)
   await expect(all(store.entries())).rejects.toMatchObject({ code: 'CASSIO_CORRUPT' })
+  await store.close()
+})
+
+test('entries: a large value has expired: it is not read, so its damage does no harm', async () => {
+  const store = await filled(5_000, 'key-expired')
+  expect(await all(store.entries())).toHaveLength(KEYS.length)
+  expect(store.stats().damages).toEqual([])
+  await store.close()
+})
+
+test('get: a value file was missing and is back: its values can be read again', async () => {
+  const disk = new MemoryDisk()
+  const store = await filled(5_000, undefined, disk)
+  const key = KEYS[0]!
+  const [path] = [...disk.files].find(([, bytes]) => bytes.includes(`<${key}>`))!
+  await disk.rename(path, '/data/away')
+  await expect(store.get(key)).rejects.toThrow('the value file is missing')
+  await expect(all(store.entries())).rejects.toThrow('the value file is missing')
+  await disk.rename('/data/away', path)
+  expect(await store.get(key)).toHaveLength(5_000)
+  expect(await all(store.entries())).toHaveLength(KEYS.length)
   await store.close()
 })
 

@@ -19,6 +19,8 @@ export interface ScanRange {
   readonly except?: { readonly lower: Buffer; readonly upper: Buffer } | undefined
   /** Sees each key before its value is read. True skips the rest of the key's partition. */
   readonly isPastEnd?: ((cell: Buffer, at: number) => boolean) | undefined
+  /** Sees each cell before its value is read. True skips the cell. */
+  readonly isUnwanted?: ((cell: Buffer, at: number) => boolean) | undefined
   /** Whether the scan may leave out values that are stored in value files. Default false. */
   readonly withoutValues?: boolean | undefined
   /**

@@ -129,6 +129,7 @@ export class Scanner {
       withoutValues,
       except,
       isPastEnd,
+      isUnwanted,
       skipsDamage,
       isSnapshot,
       isBackground,
@@ -160,7 +161,8 @@ export class Scanner {
       const values = new ScanValues(version, tables.values, this.inlineReads, slice, keeps)
       const valuesAboveMs = withoutValues ? Number.POSITIVE_INFINITY : aboveMs
       const cells = new ScannedCells(merged, inTables, inMemory.length, values, valuesAboveMs)
-      await this.walk(span, { afterKey, except, isPastEnd }, cells, slice, visit, isSkipped)
+      const skips = { afterKey, except, isPastEnd, isUnwanted }
+      await this.walk(span, skips, cells, slice, visit, isSkipped)
     } catch (error) {
       tables.quarantineThrown(error)
       throw this.errorOf(error)
@@ -233,7 +235,7 @@ export class Scanner {
 
   private async walk(
     span: ScanSpan,
-    { afterKey, except, isPastEnd }: ScanOptions,
+    { afterKey, except, isPastEnd, isUnwanted }: ScanOptions,
     cells: ScannedCells,
     slice: TimeSlice,
     visit: OnCell,
@@ -254,6 +256,10 @@ export class Scanner {
         continue
       }
       const isPast = isPastEnd?.(merged.buffer, merged.at) === true
+      if (!isPast && isUnwanted?.(merged.buffer, merged.at) === true) {
+        isLoaded = merged.advance()
+        continue
+      }
       try {
         const loading = isPast ? undefined : cells.open()
         if (loading !== undefined) {
