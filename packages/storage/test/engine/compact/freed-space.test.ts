@@ -75,4 +75,40 @@ describe('freed space', () => {
       await sim.sleep(15_000)
       expect(store.stats().cells).toBe(20)
     }))
+
+  test('freed space: a third has expired on a full disk: a merge removes it after a minute', () =>
+    withStore({}, async ({ sim, node, store, usedBytes, fill }) => {
+      await fill('a', 20, 2_000)
+      await fill('b', 10, 2_000, 5_000)
+      await store.compact()
+      node.disk.faults.quotaBytes = usedBytes() + 60_000
+      await expect(fill('c', 1, 100_000)).rejects.toMatchObject({ code: 'CASSIO_DISK_FULL' })
+      await sim.sleep(65_000)
+      const { cells, compactions } = store.stats()
+      expect(cells).toBe(20)
+      await sim.sleep(30_000)
+      expect(store.stats().compactions).toBe(compactions)
+    }))
+
+  test('freed space: the first table with expired values does not fit: the next one goes', () =>
+    withStore({ tableBytes: 65_536 }, async ({ sim, node, store, usedBytes, fill }) => {
+      await fill('', 1, 3_000)
+      await fill('a', 40, 3_000, 5_000)
+      await store.compact()
+      node.disk.faults.quotaBytes = usedBytes() + 2_000
+      await expect(fill('b', 1, 50_000)).rejects.toMatchObject({ code: 'CASSIO_DISK_FULL' })
+      await sim.sleep(20_000)
+      expect(store.stats().cells).toBe(1)
+    }))
+
+  test('freed space: one table is damaged: the other tables of its run still expire', () =>
+    withStore({ tableBytes: 8_192 }, async ({ sim, node, store, fill }) => {
+      await fill('a', 30, 2_000, 5_000)
+      await store.compact()
+      node.disk.flipBit(node.disk.paths().find((path) => path.endsWith('.table'))!, 800)
+      await store.verify()
+      await sim.sleep(10_000)
+      expect(store.stats().damages).toHaveLength(1)
+      expect(store.stats().cells).toBeLessThan(10)
+    }))
 })
