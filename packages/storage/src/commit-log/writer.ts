@@ -284,7 +284,7 @@ export class LogWriter {
   async seal(): Promise<void> {
     const last = this.current
     if (last === undefined) return
-    this.halt()
+    this.cancelSync()
     if (last.durableBytes < last.bytes) await this.syncSegment(last)
     await last.close()
     const { number, durableBytes, fileBytes } = last
@@ -319,7 +319,7 @@ export class LogWriter {
    * durable, so recovery can tell real damage from a write that a crash has torn.
    */
   async close(): Promise<void> {
-    this.halt()
+    this.cancelSync()
     const current = this.current
     if (current === undefined) return
     try {
@@ -330,15 +330,26 @@ export class LogWriter {
     }
   }
 
-  /** Stops the syncs in the background: after a failure nothing may be written or synced. */
+  /**
+   * Call it when the store has failed. Acknowledged writes that are not durable yet get one last
+   * sync, which the segment omits if an earlier sync has failed.
+   */
   halt(): void {
+    this.cancelSync()
+    const { current } = this
+    if (this.settings.sync === 'group' || current === undefined) return
+    // The store has already reported that it has failed.
+    if (current.durableBytes < current.bytes) current.sync().catch(() => {})
+  }
+
+  private cancelSync(): void {
     this.syncTimer?.cancel()
     this.syncTimer = undefined
   }
 
-  /** Closes the file without a sync. */
+  /** Closes the file without a further sync. */
   async abandon(): Promise<void> {
-    this.halt()
+    this.cancelSync()
     await this.current?.close()
   }
 

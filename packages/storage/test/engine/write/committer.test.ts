@@ -1,0 +1,82 @@
+import { openStore } from '../../../src'
+import { LOG_DIRECTORY, recordingDisk, simulate } from '../../support'
+
+const directory = '/data'
+
+test.each(['periodic', 'none'] as const)(
+  'committer: a flush makes the store fail: acknowledged writes are still synced (%s)',
+  async (sync) => {
+    const { sim, node } = simulate(1)
+    const plain = recordingDisk(node.ports.disk, [])
+    const disk = { ...plain }
+    await sim.run(async () => {
+      const store = await openStore({ directory, sync }, { ...node.ports, disk })
+      await store.set('before', 'a')
+      disk.rename = () => sim.sleep(300).then(() => Promise.reject(new Error('no rename')))
+      const flushed = store.flush().catch((error: unknown) => error)
+      await sim.sleep(100)
+      await store.set('during', 'b')
+      expect(await flushed).toMatchObject({ code: 'CASSIO_STORAGE' })
+      await store.close()
+    })
+    node.powerCut('drop')
+    node.restart()
+    await sim.run(async () => {
+      const store = await openStore({ directory }, node.ports)
+      expect((await store.getMany(['before', 'during'])).join()).toBe('a,b')
+      await store.close()
+    })
+  },
+)
+
+test('committer: a quota refuses the first batch again and again: one segment is made', async () => {
+  const { sim, node } = simulate(1)
+  const plain = recordingDisk(node.ports.disk, [])
+  let isOverQuota = true
+  const quota = Object.assign(new Error('quota exceeded'), { code: 'EDQUOT' })
+  const open: typeof plain.open = async (path, mode) => {
+    const file = await plain.open(path, mode)
+    const append: typeof file.append = (buffers) =>
+      isOverQuota && buffers.some(({ length }) => length > 5_000)
+        ? Promise.reject(quota)
+        : file.append(buffers)
+    return { ...file, append }
+  }
+  await sim.run(async () => {
+    const store = await openStore({ directory }, { ...node.ports, disk: { ...plain, open } })
+    for (let i = 0; i < 5; i += 1) {
+      const written = store.set('refused', Buffer.alloc(5_000))
+      await expect(written).rejects.toMatchObject({ code: 'CASSIO_DISK_FULL' })
+      await sim.sleep(1_100)
+    }
+    expect(await plain.list(LOG_DIRECTORY)).toHaveLength(1)
+    isOverQuota = false
+    await store.set('later', 'value')
+  })
+  node.powerCut('drop')
+  node.restart()
+  await sim.run(async () => {
+    const store = await openStore({ directory }, node.ports)
+    expect((await store.getMany(['refused', 'later'])).join()).toBe(',value')
+    await store.close()
+  })
+})
+
+test('committer: a lone writer sends a large value during a rewrite: it is not refused', async () => {
+  const { sim, node } = simulate(1)
+  const plain = recordingDisk(node.ports.disk, [])
+  const open: typeof plain.open = async (path, mode) => {
+    const file = await plain.open(path, mode)
+    return { ...file, sync: () => sim.sleep(10).then(file.sync) }
+  }
+  await sim.run(async () => {
+    const options = { directory, memtableBytes: 262_144, pendingBytesMax: 16_384 }
+    const store = await openStore(options, { ...node.ports, disk: { ...plain, open } })
+    await store.set('lasting', 'value')
+    for (let i = 0; i < 60; i += 1) {
+      await store.set('hot', Buffer.alloc(20_000))
+      await sim.sleep(5)
+    }
+    await store.close()
+  })
+})
