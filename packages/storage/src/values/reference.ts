@@ -131,12 +131,14 @@ export function storedCellFault(cell: Buffer, at: number, end: number): string |
   return isValid ? undefined : 'the reference to a value has the wrong size'
 }
 
+export const ENDS_EARLY = 'the value file ends early'
+
 /** What is wrong with the bytes that were read from a location; undefined when nothing is. */
 export function locationFault(
   bytes: Buffer,
   filled: number,
   location: CellLocation,
 ): string | undefined {
-  if (filled < location.bytes) return 'the value file ends early'
+  if (filled < location.bytes) return ENDS_EARLY
   return crc32(bytes) === location.crc ? undefined : 'the value fails its checksum'
 }

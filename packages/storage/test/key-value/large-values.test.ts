@@ -53,6 +53,18 @@ test('get: a value file was missing and is back: its values can be read again', 
   await store.close()
 })
 
+test('get: a value file was read while half copied back: it can be read once whole', async () => {
+  const disk = new MemoryDisk()
+  const store = await filled(5_000, undefined, disk)
+  const key = KEYS[30]!
+  const [path, whole] = [...disk.files].find(([, bytes]) => bytes.includes(`<${key}>`))!
+  disk.files.set(path, whole.subarray(0, whole.indexOf(`<${key}>`)))
+  await expect(store.get(key)).rejects.toThrow('the value file ends early')
+  disk.files.set(path, whole)
+  expect(await store.get(key)).toHaveLength(5_000)
+  await store.close()
+})
+
 test('entries: a long iteration never waits for the disk: other work still runs', async () => {
   const store = await filled(50_000)
   let seen = 0

@@ -152,7 +152,7 @@ export class Lookup {
       .map((run) => run.find(partition, key, from, to)?.info)
       .find((info) => info?.values?.some(({ file }) => file === location.file))
     const number = table?.number ?? 0
-    const what = values.faultOf(location)
+    const what = values.fault
     const { at, bytes } = location
     return { table: number, value: { table: number, at, bytes, what, partition } }
   }

@@ -3,7 +3,7 @@ import { removeIfThere } from '../../file-operations'
 import type { ValueFileInfo } from '../../manifest/format'
 import type { BlockCache, CacheOwner } from '../../table/block-cache'
 import { Find, type LoadWaiter } from '../../table/table'
-import { type CellLocation, locationFault } from '../../values/reference'
+import { type CellLocation, ENDS_EARLY, locationFault } from '../../values/reference'
 import { type ValueDirectories, type ValueFileId, valueFilePath } from '../../values/value-file-id'
 import { MISSING, OpenFiles } from '../../values/value-source'
 
@@ -100,6 +100,8 @@ export class ValueFile implements CacheOwner {
   /** The cache entry of each cached cell, by the cell's offset. */
   private readonly entries = new Map<number, number>()
   private readonly faults = new Map<number, string>()
+  /** The fault that `find` has last reported. */
+  fault = MISSING
   private readonly loads = new Map<number, LoadWaiter[]>()
   private wanted!: CellLocation
 
@@ -123,9 +125,12 @@ export class ValueFile implements CacheOwner {
       return entry
     }
     const fault = this.faults.get(location.at)
-    // A missing file may come back, so the next read looks for it again.
-    if (fault === MISSING) this.faults.delete(location.at)
-    if (fault !== undefined) return Find.damaged
+    if (fault !== undefined) {
+      // A missing or short file may be copied back, so the next read tries again.
+      if (fault === MISSING || fault === ENDS_EARLY) this.faults.delete(location.at)
+      this.fault = fault
+      return Find.damaged
+    }
     this.wanted = location
     return Find.load
   }
@@ -133,11 +138,6 @@ export class ValueFile implements CacheOwner {
   /** The cache entry of a cell, if it is cached. Does not count as a hit. */
   peek(location: CellLocation): number | undefined {
     return this.entries.get(location.at)
-  }
-
-  /** Describes the fault of a cell that `find` reports as damaged. */
-  faultOf(location: CellLocation): string {
-    return this.faults.get(location.at) ?? MISSING
   }
 
   /** Size of the cell that the last `find` lacked. */
