@@ -1,4 +1,4 @@
-import { type Clock, nextTurn, type Timers } from '@cassiopeia/env'
+import { type Clock, nextTurn, systemCode, type Timers } from '@cassiopeia/env'
 import { CELL_HEADER_BYTES, cellKeyLength, cellSize } from '@cassiopeia/protocol'
 import type { RangePage, ShortRange } from '../engine/range/short-range'
 import type { CellStore } from '../store'
@@ -172,7 +172,8 @@ export class EntryIterator<Item> implements AsyncIterableIterator<Item> {
 
   /** Fills a page with at least one entry, unless the iteration ends. */
   private async load(page: EntryPage): Promise<void> {
-    page.restart(Math.min(this.pageEntries, this.left), this.pageBytes)
+    const { partition, afterKey, pageEntries } = this
+    page.restart(Math.min(pageEntries, this.left), this.pageBytes)
     this.work += this.pageBytes / PAGE_BYTES_PER_WORK
     this.pageEntries = Math.min(this.pageEntries * PAGE_GROWTH, PAGE_ENTRIES_MAX)
     this.pageBytes = Math.min(this.pageBytes * PAGE_GROWTH, PAGE_BYTES_MAX)
@@ -191,6 +192,13 @@ export class EntryIterator<Item> implements AsyncIterableIterator<Item> {
         } else await (usesRangeReads ? this.readOn() : this.scanOn())
       }
     } catch (error) {
+      if (systemCode(error) === 'CASSIO_CORRUPT' && pageEntries > 1 && !this.isLeft) {
+        // Begin again with the smallest page, so that the entries before the damage are returned.
+        this.partition = partition
+        this.afterKey = afterKey
+        this.pageEntries = 1
+        return this.load(page)
+      }
       this.end()
       throw error
     }
@@ -245,7 +253,9 @@ export class EntryIterator<Item> implements AsyncIterableIterator<Item> {
     const afterKey = this.afterKey ?? (lower && keyBelow(lower))
     const { value } = this.shape.parts
     const skips = { isPastEnd: this.isPastEnd, isUnwanted: this.isUnwanted, withoutValues: !value }
-    await this.cells.scan(this.partition, to, afterKey, this.visit, value, skips)
+    // In several partitions, a bound would cost each page a pass over the memtables.
+    const upper = to === this.partition ? this.span.upper : undefined
+    await this.cells.scan(this.partition, to, afterKey, this.visit, value, { ...skips, upper })
     if (!this.isFull) this.enter(to + 1)
   }
 

@@ -307,10 +307,7 @@ export class RunCursor implements SkippingCursor {
     this.leave()
     this.tableNumber = number
     const live = this.run.tables[number]
-    // Damage in a local table must not fail the scans of other partitions.
-    const isBeyond =
-      live && isLocalTable(live.entry) && this.span.next(live.entry.info.first.partition) < 0
-    this.live = isBeyond ? undefined : live
+    this.live = live && this.isBeyond(live) ? undefined : live
     this.entered = -1
     if (this.live === undefined) return
     this.live.table.retain()
@@ -319,6 +316,14 @@ export class RunCursor implements SkippingCursor {
     this.floor = after && { partition: after.partition, key: keyAfter(after.key) }
     this.seeks = true
     this.block = -1
+  }
+
+  /** Whether the table begins after the span. Damage in it must then not fail the scan. */
+  private isBeyond({ entry }: LiveTable): boolean {
+    const { span } = this
+    const { first } = entry.info
+    if (isLocalTable(entry) && span.next(first.partition) < 0) return true
+    return span.upper !== undefined && !isBelow(first, span.last, span.upper)
   }
 
   private enterNextBlock(): void {

@@ -54,9 +54,9 @@ export class ScanSpan {
     this.lower = lower ?? NO_KEY
   }
 
-  /** All cells of the partitions `from` to `to`, both included. */
-  static between(from: number, to: number): ScanSpan {
-    return new ScanSpan(undefined, from, to, undefined, undefined)
+  /** All cells below `upper` of the partitions `from` to `to`, both included. */
+  static between(from: number, to: number, upper?: Buffer): ScanSpan {
+    return new ScanSpan(undefined, from, to, undefined, upper)
   }
 
   static of({ partitions, lower, upper }: ScanRange): ScanSpan {

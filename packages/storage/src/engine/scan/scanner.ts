@@ -80,11 +80,11 @@ export class Scanner {
     afterKey: Buffer | undefined,
     visit: (cell: Buffer, at: number, partition: number, isKept: boolean) => boolean,
     keeps = false,
-    skips?: ScanOptions,
+    skips?: Omit<ScanRange, 'partitions' | 'lower'>,
   ): Promise<void> {
     const onCell: OnCell = (cell, at, partition, isKept) =>
       visit(cell, at, partition, isKept) ? Visit.next : Visit.stop
-    const span = ScanSpan.between(from, to)
+    const span = ScanSpan.between(from, to, skips?.upper)
     return this.scanSpan(this.current, span, { ...skips, afterKey }, onCell, keeps)
   }
 
