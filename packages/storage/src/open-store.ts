@@ -96,6 +96,8 @@ async function openLocked(
   })
   const logDirectory = `${directory}/commit-log`
   const tableDirectory = `${directory}/tables`
+  // A node's watermarks show whether it has lost a part of its log.
+  if (watermarksOf(disk) === undefined) await checkLogFolder(directory, ports)
   await disk.makeDirectory(logDirectory)
   await disk.makeDirectory(tableDirectory)
   const manifest = await Manifest.open(disk, directory, settings.partitions)
@@ -162,6 +164,22 @@ async function openLocked(
     await tables.close()
     throw error
   }
+}
+
+/**
+ * Refuses a store that has lost the folder of its log. But some ways of copying leave out empty
+ * folders, and such a copy must open. Only an empty `tables` shows that this is no such copy.
+ */
+async function checkLogFolder(directory: string, { disk, logger }: StorePorts): Promise<void> {
+  const names = await disk.list(directory)
+  if (!names.includes('MANIFEST') || names.includes('commit-log')) return
+  const path = `${directory}/commit-log`
+  if (names.includes('tables') && (await disk.list(`${directory}/tables`)).length === 0) {
+    const message = `${path} is missing, with all writes since the last flush`
+    const advice = 'Put the folder back. To go on without these writes, create it.'
+    throw new CassioError('CASSIO_CORRUPT', message, { advice })
+  }
+  logger.warn('the folder of the log is missing; unless it was empty, writes are lost', { path })
 }
 
 /**
