@@ -1,10 +1,19 @@
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, unlinkSync } from 'node:fs'
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  renameSync,
+  rmdirSync,
+  rmSync,
+  symlinkSync,
+  unlinkSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { InlineWorkers, nodePorts } from '@cassiopeia/env'
 import { startNode } from '@cassiopeia/server'
-import { openStore } from '@cassiopeia/storage'
-import { freePorts, LOCAL_HOST } from '../integration/world'
+import { loadSalvage, openStore } from '@cassiopeia/storage'
+import { freePorts, LOCAL_HOST, until } from '../integration/world'
 
 const real = nodePorts()
 const ports = { ...real, workers: new InlineWorkers(real) }
@@ -67,4 +76,54 @@ test('a path with two dots after a link leads where it does for other programs',
   for (const name of ['data', 'copy']) {
     expect(readdirSync(`${link}/../${name}`)).toContain('MANIFEST')
   }
+})
+
+async function keysIn(directory: string): Promise<string[]> {
+  const store = await openStore({ directory }, ports)
+  const keys: string[] = []
+  for await (const key of store.keys()) keys.push(`${key}`)
+  await store.close()
+  return keys
+}
+
+test('a store without the folder of its log is refused, unless a copy may have left it out', async () => {
+  const store = await openStore({ directory: first }, ports)
+  await store.set('key', 'value')
+  await store.close()
+  const [log, away] = [join(first, 'commit-log'), join(root, 'away')]
+  renameSync(log, away)
+  await expect(keysIn(first)).rejects.toMatchObject({ code: 'CASSIO_CORRUPT' })
+  renameSync(away, log)
+  const again = await openStore({ directory: first }, ports)
+  await again.flush()
+  await again.snapshot(second)
+  await again.close()
+  rmdirSync(join(second, 'commit-log'))
+  expect(await keysIn(second)).toEqual(['key'])
+})
+
+test('salvage takes no deleted key from a segment that is only kept for its values', async () => {
+  const store = await openStore({ directory: first }, ports)
+  const keys = Array.from({ length: 2_000 }, (_, i) => `deleted-${i}`)
+  await store.batch(keys.map((key) => ({ type: 'set', key, value: 'value' })))
+  await store.set('large', Buffer.alloc(5_000_000))
+  await store.flush()
+  await store.batch(keys.map((key) => ({ type: 'del', key })))
+  await store.flush()
+  // A merge in the background purges the tombstones. `compact` would move the large value too.
+  await until('the merge', () => readdirSync(join(first, 'tables')).length === 1)
+  await store.close()
+  expect(readdirSync(join(first, 'commit-log'))).toHaveLength(1)
+  unlinkSync(join(first, 'MANIFEST'))
+  await loadSalvage().salvageStore(real.disk, {
+    directory: first,
+    partitions: 1,
+    featureLevel: 0,
+    partitionOf: () => 0,
+    isWanted: () => true,
+    isManifestLost: true,
+    withSetAside: false,
+    wallMs: 1,
+  })
+  expect(await keysIn(first)).toEqual(['large'])
 })

@@ -14,7 +14,7 @@ import { comparePositions, type Position } from '../table/position'
 import { type TableInfo, TableKind } from '../table/table-info'
 import type { TableWriter } from '../table/writer/table-writer'
 import { isReference, locationFault, locationOf } from '../values/reference'
-import { valueFilePath } from '../values/value-file-id'
+import { segmentOf, valueFilePath } from '../values/value-file-id'
 import { type FoundCell, scrapeSegment, scrapeTable } from './scrape'
 
 export interface SalvageOptions {
@@ -124,6 +124,9 @@ class Salvage {
   private readonly infos: TableInfo[] = []
   private readonly output: JobOutput
   private readonly byOwnPath = new Map<string, StoreFile[]>()
+  /** The latest segment to which one of the store's tables refers. */
+  private flushedSegment = 0
+  private hasDamagedTable = false
 
   constructor(
     private readonly disk: Disk,
@@ -181,7 +184,8 @@ class Salvage {
     return needed
   }
 
-  private async takeSegment({ path }: StoreFile, bytes: Buffer): Promise<void> {
+  private async takeSegment(file: StoreFile, bytes: Buffer): Promise<void> {
+    const { path } = file
     const { cells, damagedBytes } = scrapeSegment(bytes)
     this.report.segments += 1
     if (damagedBytes > 0) this.report.damaged.push({ path, bytes: damagedBytes, values: 0 })
@@ -193,7 +197,19 @@ class Salvage {
       })
       .sort((a, b) => comparePositions(a, b) || reconcile(b.cell, 0, a.cell, 0))
     const newest = sorted.filter((each, i) => i === 0 || comparePositions(sorted[i - 1]!, each) < 0)
-    await this.copy(newest.filter((each) => this.count(each)))
+    // A crash may have interrupted the flush before it wrote its table of tombstones.
+    const needed = this.isInTables(file)
+      ? newest.filter(({ cell }) => isTombstone(cell, 0))
+      : newest
+    await this.copy(needed.filter((each) => this.count(each)))
+  }
+
+  /**
+   * Whether intact tables have the values of a segment, except those that were deleted since. No
+   * header shows this if the later segments were flushed and removed too.
+   */
+  private isInTables({ number, suffix }: StoreFile): boolean {
+    return suffix === '' && number <= this.flushedSegment && !this.hasDamagedTable
   }
 
   private async takeTable(file: StoreFile, bytes: Buffer): Promise<void> {
@@ -218,6 +234,10 @@ class Salvage {
     this.report.cells -= damage.values
     const isDamaged = footer === undefined || damage.bytes + damage.values > 0
     if (isDamaged) this.report.damaged.push(damage)
+    this.hasDamagedTable ||= isDamaged
+    for (const id of file.suffix === '' ? uses.keys() : []) {
+      this.flushedSegment = Math.max(this.flushedSegment, segmentOf(id) ?? 0)
+    }
     const isSame = footer?.number === file.number && footer.bytes === bytes.length
     if (isDamaged || !isListable || !isSame || footer.cells !== cells.length)
       return this.copy(cells)
