@@ -7,6 +7,7 @@ import {
   rmSync,
   symlinkSync,
   unlinkSync,
+  writeFileSync,
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -115,6 +116,8 @@ test('salvage takes no deleted key from a segment that is only kept for its valu
   await store.close()
   expect(readdirSync(join(first, 'commit-log'))).toHaveLength(1)
   unlinkSync(join(first, 'MANIFEST'))
+  // A crash at the start of a flush leaves such a table. It does not mean that values were lost.
+  writeFileSync(join(first, 'tables', '0000000000009999.table'), '')
   await loadSalvage().salvageStore(real.disk, {
     directory: first,
     partitions: 1,

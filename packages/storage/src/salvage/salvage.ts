@@ -1,5 +1,12 @@
 import { type Disk, unlessMissing } from '@cassiopeia/env'
-import { cellKey, FeatureLevel, isTombstone, keyHash, reconcile } from '@cassiopeia/protocol'
+import {
+  cellKey,
+  FeatureLevel,
+  FIRST_LOCAL_PARTITION,
+  isTombstone,
+  keyHash,
+  reconcile,
+} from '@cassiopeia/protocol'
 import { decodeSegmentHeader, SEGMENT_HEADER_BYTES } from '../commit-log/format'
 import { groupDisjoint } from '../compaction/tiers'
 import { segmentName, tableName } from '../file-names'
@@ -127,6 +134,8 @@ class Salvage {
   /** The latest segment to which one of the store's tables refers. */
   private flushedSegment = 0
   private hasDamagedTable = false
+  /** Whether the latest table lacks its footer, as after a crash during a flush or a merge. */
+  private endsUnfinished = false
 
   constructor(
     private readonly disk: Disk,
@@ -197,10 +206,10 @@ class Salvage {
       })
       .sort((a, b) => comparePositions(a, b) || reconcile(b.cell, 0, a.cell, 0))
     const newest = sorted.filter((each, i) => i === 0 || comparePositions(sorted[i - 1]!, each) < 0)
-    // A crash may have interrupted the flush before it wrote its table of tombstones.
-    const needed = this.isInTables(file)
-      ? newest.filter(({ cell }) => isTombstone(cell, 0))
-      : newest
+    // A crash may have interrupted the flush before its tables of tombstones and local partitions.
+    const isWrittenLater = ({ cell, partition }: FoundCell) =>
+      isTombstone(cell, 0) || (this.endsUnfinished && partition >= FIRST_LOCAL_PARTITION)
+    const needed = this.isInTables(file) ? newest.filter(isWrittenLater) : newest
     await this.copy(needed.filter((each) => this.count(each)))
   }
 
@@ -234,8 +243,11 @@ class Salvage {
     this.report.cells -= damage.values
     const isDamaged = footer === undefined || damage.bytes + damage.values > 0
     if (isDamaged) this.report.damaged.push(damage)
-    this.hasDamagedTable ||= isDamaged
-    for (const id of file.suffix === '' ? uses.keys() : []) {
+    const isUnfinished = footer === undefined && file.suffix === ''
+    // If a finished table follows one without a footer, the footer was probably lost later.
+    if (!isUnfinished) this.hasDamagedTable ||= isDamaged || this.endsUnfinished
+    this.endsUnfinished = isUnfinished
+    for (const id of file.suffix === '' && !isUnfinished ? uses.keys() : []) {
       this.flushedSegment = Math.max(this.flushedSegment, segmentOf(id) ?? 0)
     }
     const isSame = footer?.number === file.number && footer.bytes === bytes.length
