@@ -61,7 +61,8 @@ const DONE: IteratorReturnResult<undefined> = Object.freeze({ done: true, value:
  *
  * The first page comes from `CellStore.readRange`, which starts quickly. Later pages come from
  * `CellStore.scan`, which reads ahead and bypasses the cache. Scans only run forwards, so in
- * reverse all pages come from `readRange`.
+ * reverse all pages come from `readRange`. So do all pages after damage was met: a scan also opens
+ * the block that follows the range, but a range read does not.
  *
  * Between reads the iterator holds nothing in the store. If an entry is written meanwhile, either
  * its old or its new version is returned.
@@ -94,6 +95,7 @@ export class EntryIterator<Item> implements AsyncIterableIterator<Item> {
   private isLeft = false
   /** Whether the page that is being loaded is full. */
   private isFull = false
+  private hasMetDamage = false
 
   constructor(
     private readonly cells: CellStore,
@@ -182,7 +184,7 @@ export class EntryIterator<Item> implements AsyncIterableIterator<Item> {
     // With a lower bound, or with one partition, the first page uses range reads. Otherwise a
     // single scan covers all partitions, which is quicker than a range read in each of them.
     const seeks = lower !== undefined || firstPartition === lastPartition
-    const usesRangeReads = reverse || (this.pages === 0 && seeks)
+    const usesRangeReads = reverse || this.hasMetDamage || (this.pages === 0 && seeks)
     const { timers } = this.ports
     try {
       while (!this.isFull && !this.isDone) {
@@ -197,6 +199,7 @@ export class EntryIterator<Item> implements AsyncIterableIterator<Item> {
         this.partition = partition
         this.afterKey = afterKey
         this.pageEntries = 1
+        this.hasMetDamage = true
         return this.load(page)
       }
       this.end()
