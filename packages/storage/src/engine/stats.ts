@@ -78,7 +78,7 @@ export function statsOf(engine: StatsSources): StoreStats {
     filterMisleads: cache.falsePositives,
     cellHits: engine.cells.hits,
     blockReads: cache.reads,
-    blockHits: cache.hits,
+    blockHits: cache.reportHits(),
     throttledMs: throttle.throttledMs,
     diskFull: space.full,
     diskFreeBytes: space.freeBytes,

@@ -47,3 +47,20 @@ test('keys: a block is damaged: all keys before it are returned, in both directi
   expect(returned.sort()).toEqual(readable)
   await store.close()
 })
+
+test('entries: the range ends with the block before a damaged one: it is returned', async () => {
+  const store = await damaged(['a'], 'a200')
+  const keys = keysOf('a')
+  let readable = 0
+  while (await store.has(keys[readable]!).catch(() => false)) readable += 1
+  expect(await all(store.entries({ lte: keys[readable - 1] }))).toHaveLength(readable)
+  await store.close()
+})
+
+test('stats: a read misses the cache and fails: the count of hits does not fall', async () => {
+  const store = await damaged(['a'], 'a200')
+  const { blockHits } = store.stats()
+  await expect(store.get('a200')).rejects.toThrow('damaged')
+  expect(store.stats().blockHits).toBe(blockHits)
+  await store.close()
+})
