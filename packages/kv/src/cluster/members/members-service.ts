@@ -377,7 +377,12 @@ export class MembersService {
         const { code } = error as CassioError
         // The leader may have proposed the change, although its answer is missing.
         const isUnclear = mayHaveApplied(error as CassioError)
-        const mayTryNext = code === 'CASSIO_UNAVAILABLE' || code === 'CASSIO_CONNECTION'
+        // If the caller's time ends while no leader is known, the missing leader is the cause.
+        const isTooLate = leader === undefined && time.refresh() >= deadlineMs
+        const mayTryNext =
+          code === 'CASSIO_UNAVAILABLE' ||
+          code === 'CASSIO_CONNECTION' ||
+          (code === 'CASSIO_TIMEOUT' && isTooLate)
         if (!mayTryNext) throw isUnclear ? asUnknown(error) : error
         passed.isUnclear ||= isUnclear
       }
