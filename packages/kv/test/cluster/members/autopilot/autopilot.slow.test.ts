@@ -119,6 +119,8 @@ test('autopilot: a node dies, and returns with --rejoin --add: removed, then add
     await cluster.run(cluster.startNewcomer(AGAIN))
     await untilRoles(cluster, 3, 'normal')
     expect(await removeAfter(cluster, 10_000)).toMatchObject({ removeDeadAfterMs: 10_000 })
+    // This node may not have heard yet that the addition is done.
+    await until(cluster, () => statusOf(cluster).automaticChanges === undefined)
     cluster.kill(3)
     await until(cluster, () => statusOf(cluster).automaticChanges)
     expect(statusOf(cluster)).toMatchObject({
