@@ -2,6 +2,7 @@ import { type Logger, messageOf, type WorkerHandle } from '@cassiopeia/env'
 import type { Compaction } from '../../compaction/picker'
 import type { JobResult, MergeJob, MergeProgress, Purged, TableRef } from '../../jobs/job'
 import type { ValueFileInfo } from '../../manifest/format'
+import { comparePositions, type Position } from '../../table/position'
 import {
   isLocalTable,
   revivePosition,
@@ -66,6 +67,10 @@ export class Merger {
   readonly covers: ReadonlySet<number>
   private readonly written = new UninstalledOutputs()
   private installed: Promise<void> = Promise.resolve()
+  /** The installs that wait until one of them removes an input. */
+  private readonly deferred: (() => Promise<void>)[] = []
+  /** Where each input ends that has not been removed yet. */
+  private ends: readonly Position[]
   private deleteRun: number | undefined
 
   constructor(
@@ -94,6 +99,7 @@ export class Merger {
     const joins = outputRun !== 'new' && mayJoin(tables.state, outputRun, inputs)
     const run = joins ? outputRun : tables.takeRun()
     this.target = { run, inputs: new Set(inputs), full, applied: undefined }
+    this.ends = entries.map(({ info }) => info.last)
     this.covers = new Set(covers.map(({ info }) => info.number))
     this.runs = new Set([run, ...entries.map((entry) => entry.run)])
   }
@@ -119,6 +125,9 @@ export class Merger {
   /**
    * Installs the outputs of one progress message, after those of all earlier messages. Stops at the
    * first failure: an install releases inputs, which is safe only if no earlier output is missing.
+   *
+   * Outputs are installed only once they replace a whole input. Until then they are copies, which
+   * would take the disk's last space for good if the rest of the merge did not fit.
    */
   private install(message: MergeProgress, applied?: ReadonlySet<number>): Promise<void> {
     const { tables, worker, counts, onProgress } = this.parts
@@ -128,7 +137,7 @@ export class Merger {
     const inputs = new Set(this.target.inputs)
     for (const table of message.kept ?? []) inputs.delete(table)
     const target = { ...this.target, inputs, applied }
-    this.installed = this.installed.then(async () => {
+    this.deferred.push(async () => {
       if (message.purged > 0) await this.admit(message)
       await tables.edit(
         (state) => installMerge(state, outcome, upTo, target, this.takeDeleteRun),
@@ -137,6 +146,10 @@ export class Merger {
       this.written.remove(outcome)
       counts.tombstonesPurged += message.purged
     })
+    const ends = this.ends.filter((end) => upTo !== undefined && comparePositions(end, upTo) > 0)
+    if (ends.length > 0 && ends.length === this.ends.length) return this.installed
+    this.ends = ends
+    for (const step of this.deferred.splice(0)) this.installed = this.installed.then(step)
     this.installed.catch(() => worker.cancel())
     return this.installed
   }
