@@ -197,6 +197,8 @@ export class DiskSpaceMonitor {
 
   private async measureAgain(): Promise<void> {
     this.timer = undefined
+    // The last write has ended by now. If a large one still counted, it would keep all deletes out.
+    this.lastSpentBytes = 0
     await this.measure()
     // `onFull` may start a measurement, so calling it after every measurement could loop.
     if (this.full && !this.closed) this.onFull()
