@@ -14,7 +14,14 @@ import type { ValueDirectories, ValueFileId } from '../values/value-file-id'
  * is complete and durable, its directory entry included. A job that fails or is cancelled removes
  * the tables that it has not reported, as far as it can; recovery removes what a crash leaves.
  */
-export type StoreJob = FlushJob | MergeJob | PurgeJob | VerifyJob | DigestJob | DigestPageJob
+export type StoreJob =
+  | FlushJob
+  | MergeJob
+  | PurgeJob
+  | VerifyJob
+  | ExpiryJob
+  | DigestJob
+  | DigestPageJob
 
 interface WritingJob {
   /** Directory of the tables. */
@@ -147,6 +154,15 @@ export interface VerifyJob {
   readonly directory: string
   readonly values: ValueDirectories
   readonly tables: readonly TableRef[]
+  readonly bytesPerSecondMax: number
+}
+
+/** Searches data tables for an expired value, and writes nothing. Resolves to a boolean. */
+export interface ExpiryJob {
+  readonly type: 'expiry'
+  readonly directory: string
+  readonly tables: readonly TableRef[]
+  readonly nowMs: number
   readonly bytesPerSecondMax: number
 }
 

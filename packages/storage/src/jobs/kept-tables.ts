@@ -72,7 +72,8 @@ async function isUpToDate(disk: Disk, job: MergeJob, info: TableInfo): Promise<b
   }
 }
 
-function hasExpired({ top, count }: TableSections, nowMs: number): boolean {
+/** Whether the top index of a table of format 2 shows an expired cell. */
+export function hasExpired({ top, count }: TableSections, nowMs: number): boolean {
   for (let section = 0; section < count; section += 1) {
     const { earliestExpiryMs } = top!.timesOf(section)
     if (earliestExpiryMs > 0 && earliestExpiryMs <= nowMs) return true

@@ -10,6 +10,7 @@ import { RereadingDisk } from '../rereading-disk'
 import { revivePosition, reviveTableInfo } from '../table/table-info'
 import { runDigestJob } from './digest-job'
 import { runDigestPageJob } from './digest-page-job'
+import { runExpiryJob } from './expiry-job'
 import { runFlushJob } from './flush-job'
 import type { StoreJob, TableRef } from './job'
 import { runMergeJob } from './merge-job'
@@ -48,6 +49,8 @@ function dispatch(given: StoreJob, context: WorkerContext): Promise<unknown> {
     }
     case 'verify':
       return runVerifyJob({ ...given, tables: reviveRefs(given.tables) }, context)
+    case 'expiry':
+      return runExpiryJob({ ...given, tables: reviveRefs(given.tables) }, context)
     case 'digest':
       return runDigestJob({ ...given, tables: reviveRefs(given.tables) }, context)
     case 'digest-page':

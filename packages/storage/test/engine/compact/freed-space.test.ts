@@ -76,8 +76,8 @@ describe('freed space', () => {
       expect(store.stats().cells).toBe(20)
     }))
 
-  test('freed space: a third has expired on a full disk: a merge removes it after a minute', () =>
-    withStore({}, async ({ sim, node, store, usedBytes, fill }) => {
+  test.each([1, 2])('freed space: a third has expired on a full disk: it goes, level %i', (level) =>
+    withStore({ featureLevelMax: level }, async ({ sim, node, store, usedBytes, fill }) => {
       await fill('a', 20, 2_000)
       await fill('b', 10, 2_000, 5_000)
       await store.compact()
@@ -88,6 +88,31 @@ describe('freed space', () => {
       expect(cells).toBe(20)
       await sim.sleep(30_000)
       expect(store.stats().compactions).toBe(compactions)
+    }),
+  )
+
+  test('freed space: nothing has expired on a full disk: no merge copies what a snapshot holds', () =>
+    withStore({ diskReserveBytes: 500_000, tableBytes: 8_192 }, async (world) => {
+      const { sim, node, store, usedBytes, fill } = world
+      await fill('a', 20, 5_000, 3_600_000)
+      await store.compact()
+      node.disk.faults.quotaBytes = usedBytes() + 400_000
+      await store.snapshot('/snapshot')
+      await expect(fill('b', 1, 500_000)).rejects.toMatchObject({ code: 'CASSIO_DISK_FULL' })
+      await sim.sleep(5_000)
+      const { compactions } = store.stats()
+      await sim.sleep(130_000)
+      expect(store.stats()).toMatchObject({ compactions, diskFull: true })
+    }))
+
+  test('freed space: a large write did not fit: deletes may use the space that is left', () =>
+    withStore({}, async ({ sim, node, store, usedBytes, fill }) => {
+      await fill('a', 1, 2_000)
+      node.disk.faults.quotaBytes = usedBytes() + 400_000
+      await expect(fill('b', 1, 450_000)).rejects.toMatchObject({ code: 'CASSIO_DISK_FULL' })
+      await sim.sleep(3_000)
+      await store.del('0a')
+      expect(await store.get('0a')).toBeUndefined()
     }))
 
   test('freed space: the first table with expired values does not fit: the next one goes', () =>
