@@ -67,7 +67,9 @@ export class Throttle {
   /** Reports that a flush of a memtable of `bytes` has worked for `durationMs`. */
   flushed(bytes: number, durationMs: number): void {
     const rate = bytes / Math.max(durationMs, 1)
-    this.flushBytesPerMs += (rate - this.flushBytesPerMs) * WEIGHT
+    // A small flush mostly waits for syncs, so it says little about the speed.
+    const weight = WEIGHT * Math.min(1, bytes / this.memtableBytes)
+    this.flushBytesPerMs += (rate - this.flushBytesPerMs) * weight
   }
 
   /** Milliseconds by which the next batch must be delayed now; 0 when it may be written. */

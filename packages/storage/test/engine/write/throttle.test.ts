@@ -48,6 +48,13 @@ describe('throttle', () => {
     expect(quick.pauseMs(load(10_000, 1, 0.5, NOTHING))).toBeLessThan(0.02)
   })
 
+  test('throttle: flushes of nearly empty memtables: they hardly lengthen later pauses', () => {
+    const flushedOften = throttle()
+    for (let i = 0; i < 30; i += 1) flushedOften.flushed(100, 10)
+    const behind = load(1_000, 0, 0, { ...NOTHING, runs: 16 })
+    expect(flushedOften.pauseMs(behind)).toBeCloseTo(throttle().pauseMs(behind))
+  })
+
   test('throttle: too many runs: each further one slows writes more', () => {
     const runs = [0, 12, 13, 16, 20, 26, 32, 100]
     const pauses = runs.map((count) =>
