@@ -77,7 +77,10 @@ export class DiskSpaceMonitor {
 
   /** Whether a write of `bytes` bytes is allowed. A removal is a write of tombstones only. */
   takes(bytes: number, isRemoval: boolean): boolean {
-    return !this.full || (isRemoval && bytes <= this.forRemovals)
+    if (!this.full) return true
+    // While a failed flush waits for space, removals could only pile up in memory.
+    if (this.waiting.length > 0 && this.lacksMemory()) return false
+    return isRemoval && bytes <= this.forRemovals
   }
 
   /** Notes that `bytes` bytes are about to be written. Checks the free space from time to time. */

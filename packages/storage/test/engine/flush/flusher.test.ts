@@ -66,7 +66,7 @@ test('flush: a store is opened with less memory than its log needs: the memory i
   })
 })
 
-test('flush: tables exceed a quota that free space does not show: memory stays bounded', async () => {
+test.each(['set', 'del'] as const)('flush: a quota refuses only tables: %s does not fill the memory', async (call) => {
   const { sim, node } = simulate(1)
   const plain = recordingDisk(node.ports.disk, [])
   let isOverQuota = false
@@ -81,7 +81,7 @@ test('flush: tables exceed a quota that free space does not show: memory stays b
     const store = await openStore(OPTIONS, { ...node.ports, disk: { ...plain, open } })
     isOverQuota = true
     for (let i = 0; i < 100; i += 1) {
-      await store.set(`key-${i}`, Buffer.alloc(10_000)).catch(() => {})
+      await store[call](`key-${i}`.padEnd(10_000), '').catch(() => {})
       await sim.sleep(200)
     }
     expect(store.stats().writes).toBeLessThanOrEqual(4)
