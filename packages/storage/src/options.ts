@@ -53,8 +53,9 @@ export interface StoreOptions {
   /** A log file of this size is full, and a new file is begun. 1 KiB to 1 GiB; default 64 MiB. */
   readonly segmentBytes?: number | undefined
   /**
-   * The most bytes of unacknowledged writes; further writes are refused. 1 KiB to 1 GiB; default 16
-   * MiB. It is capped at a 16th of `memoryBytesMax`, but that cap is at least 1 MiB.
+   * The most bytes of unacknowledged writes; further writes are refused, but one large write may
+   * exceed it. 1 KiB to 1 GiB; default 16 MiB. It is capped at a 16th of `memoryBytesMax`, but that
+   * cap is at least 1 MiB.
    */
   readonly pendingBytesMax?: number | undefined
   /**

@@ -14,6 +14,11 @@ export function overloaded(pendingBytesMax: number): CassioError {
   return new CassioError('CASSIO_OVERLOADED', `write refused: ${why}; wait for some of them`)
 }
 
+export function batchTooLarge(bytes: number, bytesMax: number): CassioError {
+  const message = `the batch has ${bytes} bytes; batches have at most ${bytesMax}`
+  return new CassioError('CASSIO_VALUE_TOO_LARGE', message)
+}
+
 /** Converts an internal error to the one that callers see. */
 export function asStorageError(what: string, error: unknown): CassioError {
   if (error instanceof CassioError) return error

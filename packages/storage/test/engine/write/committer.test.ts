@@ -1,5 +1,5 @@
 import { openStore } from '../../../src'
-import { LOG_DIRECTORY, recordingDisk, simulate } from '../../support'
+import { LOG_DIRECTORY, openClient, recordingDisk, simulate } from '../../support'
 
 const directory = '/data'
 
@@ -77,6 +77,29 @@ test('committer: a lone writer sends a large value during a rewrite: it is not r
       await store.set('hot', Buffer.alloc(20_000))
       await sim.sleep(5)
     }
+    await store.close()
+  })
+})
+
+test('committer: small writes are always pending: a large write is accepted beside them', async () => {
+  const { sim, node } = simulate(1)
+  await sim.run(async () => {
+    const store = await openStore({ directory, pendingBytesMax: 16_384 }, node.ports)
+    const large = Buffer.alloc(20_000)
+    const accepted = [store.set('small', 'value'), store.set('first', large)]
+    await expect(store.set('second', large)).rejects.toMatchObject({ code: 'CASSIO_OVERLOADED' })
+    await Promise.all(accepted)
+    await store.close()
+  })
+})
+
+test('committer: a batch of 2 GiB: it is refused before it reaches the log', async () => {
+  const { sim, node } = simulate(1)
+  await sim.run(async () => {
+    const { store } = await openClient(node.ports)
+    const give = jest.fn()
+    expect(store.group(2 ** 31, give)).toMatchObject({ code: 'CASSIO_VALUE_TOO_LARGE' })
+    expect(give).not.toHaveBeenCalled()
     await store.close()
   })
 })
