@@ -66,28 +66,31 @@ test('flush: a store is opened with less memory than its log needs: the memory i
   })
 })
 
-test.each(['set', 'del'] as const)('flush: a quota refuses only tables: %s does not fill the memory', async (call) => {
-  const { sim, node } = simulate(1)
-  const plain = recordingDisk(node.ports.disk, [])
-  let isOverQuota = false
-  const open: typeof plain.open = async (path, mode) => {
-    if (isOverQuota && mode === 'create' && !path.startsWith(LOG_DIRECTORY)) {
-      await sim.sleep(300)
-      throw Object.assign(new Error('quota exceeded'), { code: 'EDQUOT' })
+test.each(['set', 'del'] as const)(
+  'flush: a quota refuses only tables: %s does not fill the memory',
+  async (call) => {
+    const { sim, node } = simulate(1)
+    const plain = recordingDisk(node.ports.disk, [])
+    let isOverQuota = false
+    const open: typeof plain.open = async (path, mode) => {
+      if (isOverQuota && mode === 'create' && !path.startsWith(LOG_DIRECTORY)) {
+        await sim.sleep(300)
+        throw Object.assign(new Error('quota exceeded'), { code: 'EDQUOT' })
+      }
+      return plain.open(path, mode)
     }
-    return plain.open(path, mode)
-  }
-  await sim.run(async () => {
-    const store = await openStore(OPTIONS, { ...node.ports, disk: { ...plain, open } })
-    isOverQuota = true
-    for (let i = 0; i < 100; i += 1) {
-      await store[call](`key-${i}`.padEnd(10_000), '').catch(() => {})
-      await sim.sleep(200)
-    }
-    expect(store.stats().writes).toBeLessThanOrEqual(4)
-    isOverQuota = false
-    await sim.sleep(3_000)
-    await store.set('later', 'value')
-    await store.close()
-  })
-})
+    await sim.run(async () => {
+      const store = await openStore(OPTIONS, { ...node.ports, disk: { ...plain, open } })
+      isOverQuota = true
+      for (let i = 0; i < 100; i += 1) {
+        await store[call](`key-${i}`.padEnd(10_000), '').catch(() => {})
+        await sim.sleep(200)
+      }
+      expect(store.stats().writes).toBeLessThanOrEqual(4)
+      isOverQuota = false
+      await sim.sleep(3_000)
+      await store.set('later', 'value')
+      await store.close()
+    })
+  },
+)
