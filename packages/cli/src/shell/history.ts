@@ -7,7 +7,8 @@ import { mayHaveCqlPassword, TOKEN_PREFIX } from '@cassiopeia/protocol'
 const LINES_MAX = 1_000
 /** Longer lines, such as a pasted file, are not saved. */
 const LINE_LENGTH_MAX = 4_096
-const URL_WITH_PASSWORD = /cassandras?:\/\/[^\s:]*:\S*@/i
+/** A URL with a password, or the login command of redis-cli or cqlsh, typed out of habit. */
+const LOGIN = /:\/\/[^\s:/]*:\S*@|^\s*(auth|login)\s/i
 
 /**
  * The shell's history file. Each line is appended as soon as it is typed, so that concurrent shells
@@ -50,7 +51,7 @@ export class History {
     }
     if (this.path === undefined || line.trim() === '' || line.length > LINE_LENGTH_MAX) return
     // A line with a credential is never saved.
-    if (line.includes(TOKEN_PREFIX) || URL_WITH_PASSWORD.test(line)) return
+    if (line.includes(TOKEN_PREFIX) || LOGIN.test(line)) return
     try {
       appendFileSync(this.path, `${line}\n`, { mode: PRIVATE_FILE })
     } catch {

@@ -51,6 +51,15 @@ describe('history: a file of lines', () => {
     expect(history.load()).toEqual([])
   })
 
+  test('a line with a login: is not kept', () => {
+    const history = new History(join(directory, 'history'))
+    history.add('import --from redis://:secret@127.0.0.1')
+    history.add('import --from cassandra://ada:secret@127.0.0.1')
+    history.add('AUTH ada secret')
+    history.add('get auth')
+    expect(history.load()).toEqual(['get auth'])
+  })
+
   test('a very long line: is not kept', () => {
     const history = new History(join(directory, 'history'))
     history.add(`set k ${'x'.repeat(5_000)}`)
