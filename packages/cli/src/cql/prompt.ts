@@ -6,6 +6,7 @@ import { renderMessage } from '../output/value'
 import { type Io, say } from '../process/io'
 import { HISTORY_LINES_MAX, History, historyPath } from '../shell/history'
 import { addHistorySearch } from '../shell/history-search'
+import { mendReadline } from '../shell/mend-readline'
 import type { VerbCall } from '../verbs/verb'
 import { type CqlShell, nameOfLevel, StatementLines } from './cql-shell'
 import { explained } from './open-session'
@@ -40,7 +41,8 @@ export async function runPrompt(shell: CqlShell, call: VerbCall, io: Io): Promis
     const level = shell.level === CqlLevel.LOCAL_QUORUM ? '' : ` ${nameOfLevel(shell.level)}`
     const name = renderMessage(`cql${keyspace === undefined ? '' : `:${keyspace}`}${level}`)
     readline.setPrompt(`${lines.isOpen ? '...'.padStart(name.length) : name}> `)
-    if (!isClosed) readline.prompt()
+    // The next line may be half typed or half pasted, so the cursor must stay where it is.
+    if (!isClosed) readline.prompt(true)
   }
   const runWaiting = async (): Promise<void> => {
     running = new AbortController()
@@ -87,6 +89,7 @@ export async function runPrompt(shell: CqlShell, call: VerbCall, io: Io): Promis
     io.output.write('\n')
     prompt()
   })
+  mendReadline(readline, io.input)
   // Reading fails if the terminal has been closed.
   readline.on('error', () => readline.close())
   const close = () => readline.close()

@@ -4,6 +4,7 @@ import { type Io, say } from '../process/io'
 import { complete } from './complete'
 import { HISTORY_LINES_MAX, type History } from './history'
 import { addHistorySearch } from './history-search'
+import { mendReadline } from './mend-readline'
 import type { Notices } from './notices'
 import { openQuote } from './parse'
 import type { Session } from './session'
@@ -19,6 +20,9 @@ export class Repl {
   /** The earlier lines of a command whose quote is still open. The next line is appended. */
   private begun = ''
   private running: AbortController | undefined
+  /** Answers the latest question. The end of the input counts as an empty answer. */
+  private answer: ((text: string) => void) | undefined
+  private work = Promise.resolve()
   private isClosed = false
 
   constructor(
@@ -39,41 +43,57 @@ export class Repl {
         complete(line, [DEFAULT_KEYSPACE, ...session.keyspaces.map(({ name }) => name)]),
     })
     addHistorySearch(this.readline, io, recalled, () => this.running === undefined)
-    session.ask = (question, signal) =>
-      new Promise((resolve) => this.readline.question(question, { signal }, resolve))
+    session.ask = (question, signal) => this.ask(question, signal)
     this.readline.on('line', (line) => this.onLine(line))
     this.readline.on('SIGINT', () => this.onInterrupt())
+    mendReadline(this.readline, io.input)
     // Reading fails if the terminal has been closed.
-    this.readline.on('error', () => this.readline.close())
+    this.readline.on('error', () => this.stop())
   }
 
   /** Resolves when the user leaves with `quit` or Ctrl-D, or when `signal` is aborted. */
-  run(signal: AbortSignal): Promise<void> {
-    const stop = () => this.readline.close()
+  async run(signal: AbortSignal): Promise<void> {
+    const stop = () => this.stop()
     signal.addEventListener('abort', stop, { once: true })
     const restorePrinter = this.notices.takeOver((text) => this.showNotice(text))
-    return new Promise((resolve) => {
+    await new Promise<void>((resolve) => {
       this.readline.on('close', () => {
         // After Ctrl-D the cursor is still on the prompt's line.
         if (!this.isClosed) this.io.output.write('\n')
         this.isClosed = true
-        this.running?.abort()
-        signal.removeEventListener('abort', stop)
+        this.answer?.('')
         restorePrinter()
         resolve()
       })
       this.prompt()
+    })
+    // The lines that came before Ctrl-D are still run.
+    await this.work
+    signal.removeEventListener('abort', stop)
+  }
+
+  private stop(): void {
+    this.waiting.length = 0
+    this.running?.abort()
+    this.readline.close()
+  }
+
+  private ask(question: string, signal: AbortSignal): Promise<string> {
+    if (this.isClosed) return Promise.resolve('')
+    return new Promise((resolve) => {
+      this.answer = resolve
+      this.readline.question(question, { signal }, resolve)
     })
   }
 
   private onLine(line: string): void {
     this.history.add(line)
     this.waiting.push(line)
-    if (this.running === undefined) void this.runWaiting()
+    if (this.running === undefined) this.work = this.runWaiting()
   }
 
   private async runWaiting(): Promise<void> {
-    while (this.waiting.length > 0 && !this.isClosed) {
+    while (this.waiting.length > 0) {
       const line = this.begun + this.waiting.shift()!
       this.begun = openQuote(line) === undefined ? '' : `${line}\n`
       if (this.begun !== '') continue
@@ -82,7 +102,7 @@ export class Repl {
       this.running = undefined
       if (outcome === 'quit') {
         this.isClosed = true
-        this.readline.close()
+        this.stop()
       }
     }
     if (!this.isClosed) this.prompt()
@@ -111,13 +131,14 @@ export class Repl {
     const quote = openQuote(this.begun)
     if (quote !== undefined) {
       this.readline.setPrompt(`${quote} is not closed, Ctrl-C cancels> `)
-      this.readline.prompt()
+      this.readline.prompt(true)
       return
     }
     const { keyspace, consistency } = this.session
     const name = keyspace === undefined ? 'cassio' : `cassio:${keyspace}`
     this.readline.setPrompt(consistency === undefined ? `${name}> ` : `${name} ${consistency}> `)
-    this.readline.prompt()
+    // The next line may be half typed or half pasted, so the cursor must stay where it is.
+    this.readline.prompt(true)
   }
 
   private showNotice(text: string): void {

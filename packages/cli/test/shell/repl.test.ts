@@ -1,3 +1,4 @@
+import readline from 'node:readline'
 import { PassThrough } from 'node:stream'
 import { makeIo } from '../../src/process/io'
 import { History } from '../../src/shell/history'
@@ -116,6 +117,51 @@ describe('repl: on a terminal', () => {
     await person.done
     expect(person.screen).toContain('OK')
     expect(person.client.calls.map(([name]) => name)).toEqual(['set', 'getEntry'])
+  })
+
+  test('a line that was begun while a command ran: continues at its end', async () => {
+    const person = new Person()
+    person.type('set a 1\rset b ')
+    await person.sees('OK\n')
+    await person.sees('cassio> ')
+    person.type('hello')
+    person.type('\rquit\r')
+    await person.done
+    expect(person.client.stored.get(Buffer.from('b').toString('hex'))?.value).toBe('hello')
+  })
+
+  test('text pasted into the middle of a line: is inserted at the cursor', async () => {
+    const person = new Person()
+    for (const keys of ['set b <>', '\u0002', 'hello', '\rquit\r']) person.type(keys)
+    await person.done
+    expect(person.client.stored.get(Buffer.from('b').toString('hex'))?.value).toBe('<hello>')
+  })
+
+  test('Ctrl-D behind pasted lines: they are run, and a question is answered with no', async () => {
+    const person = new Person()
+    person.type(`set a 1\rset b 2\rdelete-all\rset c 3\r${CTRL_D}`)
+    await person.done
+    expect(person.client.stored.size).toBe(3)
+  })
+
+  test('Ctrl-D at a question: means no, and ends the shell', async () => {
+    const person = new Person()
+    person.type('set a 1\rdelete-all\r')
+    await person.sees('Type yes to continue: ')
+    person.type(CTRL_D)
+    await person.done
+    expect(person.client.stored.size).toBe(1)
+  })
+
+  test('back from Ctrl-Z: the shell reads on', async () => {
+    const created = jest.spyOn(readline, 'createInterface')
+    const person = new Person()
+    // Readline does this when the process continues.
+    created.mock.results[0]!.value.pause().emit('SIGCONT')
+    created.mockRestore()
+    person.type('exists a\rquit\r')
+    await person.sees('false\n')
+    await person.done
   })
 
   test('a value of several lines, such as JSON: continues until its quote is closed', async () => {
