@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { askToStop, isRunning, killProcess, type ProcessIdentity } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
-import { type NodeState, readState, withoutProcesses, writeState } from './state-file'
+import { type NodeState, readState, writeState } from './state-file'
 
 /** How long a node may take to close cleanly before it is killed. */
 const STOP_GRACE_MS = 10_000
@@ -73,7 +73,14 @@ export async function stopCluster(
     const pids = left.map(({ pid }) => pid).join(', ')
     throw new CassioError('CASSIO_INTERNAL', `pid ${pids} cannot be stopped`)
   }
-  if (state !== undefined) writeState(directory, withoutProcesses(state))
+  // Read the file again, because another command may have started nodes during the wait.
+  const latest = readState(directory)
+  if (latest !== undefined) {
+    const nodes = latest.nodes.map((node) =>
+      isNodeRunning(node) ? node : { ...node, process: null },
+    )
+    writeState(directory, { ...latest, nodes })
+  }
   return running.length
 }
 

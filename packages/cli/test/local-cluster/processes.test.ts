@@ -128,6 +128,19 @@ describe('processes: stopping', () => {
     expect(await stopCluster(directory, jest.fn())).toBe(0)
     rmSync(directory, { recursive: true })
   })
+
+  test('a node that is started while the cluster stops: stays in the state file', async () => {
+    const directory = mkdtempSync(join(tmpdir(), 'cassio-stop-'))
+    const [old, fresh] = await Promise.all([start(), start()])
+    const state = { version: 1, replicationFactor: 1, secretFile: null } as const
+    writeState(directory, { ...state, nodes: [{ port: 9000, process: old.identity }] })
+    const stopping = stopCluster(directory, jest.fn())
+    const nodes = [{ port: 9000, process: fresh.identity }]
+    writeState(directory, { ...state, nodes })
+    expect(await stopping).toBe(1)
+    expect(readState(directory)?.nodes).toEqual(nodes)
+    rmSync(directory, { recursive: true })
+  })
 })
 
 describe('processes: the end of a log', () => {
