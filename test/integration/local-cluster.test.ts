@@ -183,6 +183,31 @@ describe('processes: the cluster of the command', () => {
     expect(await portsFree(base)).toEqual([true, true, true])
   })
 
+  test('cluster start again: another secret is refused, and an old shell leaves the new nodes running', async () => {
+    const { data, flags } = await placeForCluster(cleanup)
+    const run = (...args: string[]) => cassio(['cluster', ...args, '--data', data], cleanup)
+    let endInput = (_: string) => {}
+    const input = new Promise<string>((resolve) => {
+      endInput = resolve
+    })
+    const args = ['cluster', 'start', '--nodes', '1', ...flags, '--shell']
+    const shell = startCassio(args, cleanup, { input })
+    await until('it runs', () => shell.stderr.includes('its console'))
+    const secret = join(await cleanup.directory(), 'secret')
+    await writeFile(secret, 's'.repeat(32), { mode: 0o600 })
+    const again = ['start', '--detach', '--secret-file', secret]
+    expect(await run(...again)).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining('stop them with: cassio cluster stop'),
+    })
+    await run('stop')
+    await until('the shell has noticed', () => shell.stderr.includes('was stopped'))
+    expect((await run(...again)).code).toBe(0)
+    endInput('')
+    await shell.exited
+    expect((await pidsIn(data)).filter(isRunning)).toHaveLength(1)
+  })
+
   test('node: SIGTERM while it starts: it ends at once', async () => {
     const data = await cleanup.directory()
     // The lock of somebody on another host, who may live: for ten seconds the node looks whether he does.

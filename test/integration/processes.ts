@@ -93,7 +93,7 @@ export interface SpawnOptions {
   /** Another version's command. */
   readonly program?: string
   readonly environment?: Readonly<Record<string, string>>
-  readonly input?: string
+  readonly input?: string | Promise<string>
 }
 
 function spawnNode(args: readonly string[], options: SpawnOptions, cleanup: Cleanup): Child {
@@ -105,7 +105,7 @@ function spawnNode(args: readonly string[], options: SpawnOptions, cleanup: Clea
   const found = new Child(child)
   cleanup.add(() => found.kill())
   child.stdin.on('error', () => {})
-  child.stdin.end(options.input ?? '')
+  void Promise.resolve(options.input ?? '').then((text) => child.stdin.end(text))
   return found
 }
 

@@ -12,6 +12,8 @@ const POLL_EVERY_MS = 500
 
 /** Reports nodes that end unexpectedly. */
 export class DeathWatch {
+  /** Whether all nodes have ended. Nodes that run after that belong to a later start. */
+  isOver = false
   private isEnded = false
   private readonly allEnded: Promise<number>
 
@@ -34,6 +36,7 @@ export class DeathWatch {
     this.allEnded = Promise.all(ends).then(async (stopped) => {
       // Also wait for nodes that were added later, which are not children of this process.
       while (readState(plan.directory)?.nodes.some(isNodeRunning)) await pause(POLL_EVERY_MS)
+      this.isOver = true
       return stopped.every(Boolean) ? ExitCode.ok : ExitCode.error
     })
   }

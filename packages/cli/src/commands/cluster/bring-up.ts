@@ -53,7 +53,10 @@ export async function bringUp(
   const listed = earlier?.nodes.map(({ port }) => port) ?? []
   const foundings = await findFoundings(flags.data, listed)
   const plan = withSecretForTls(await planForSystem(flags, earlier, foundings, io), io)
-  if (earlier !== undefined && running.length > 0) requireSameCluster(plan, earlier, running.length)
+  if (earlier !== undefined && running.length > 0) {
+    requireSameCluster(plan, earlier, running.length)
+    if ((plan.secretFile ?? null) !== earlier.secretFile) await requireAcceptedSecret(plan, io)
+  }
   const founding = foundings.find(({ ports }) => ports.join() === plan.ports.join())
   const lostPorts = founding?.lostPorts ?? []
   if (lostPorts.length > 0) say(io, describeLoss(plan, lostPorts))
@@ -180,6 +183,22 @@ function requireSameCluster(plan: ClusterPlan, earlier: ClusterState, running: n
       `${ports.map(nameOf).join(', ')}, RF ${earlier.replicationFactor}${lacksTls ? ', no --tls' : ''}${latency})`,
     `stop them with: cassio cluster stop --data ${shellWord(plan.directory)}`,
   )
+}
+
+/** Refuses a secret file that the running nodes do not accept, since later commands would use it. */
+async function requireAcceptedSecret(plan: ClusterPlan, io: Io): Promise<void> {
+  const { client, connected } = openClient(connectSettings(plan, io))
+  try {
+    await connected
+  } catch (error) {
+    if (!(error instanceof CassioError) || error.code !== 'CASSIO_UNAUTHORIZED') return
+    throw configError(
+      `the nodes that run in ${plan.directory} do not have the secret in ${plan.secretFile}`,
+      `stop them with: cassio cluster stop --data ${shellWord(plan.directory)}`,
+    )
+  } finally {
+    await client.disconnect()
+  }
 }
 
 /** Returns the contents of the cluster's state file, with the newly `started` processes. */

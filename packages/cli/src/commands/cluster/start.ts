@@ -107,7 +107,11 @@ async function keepRunning(
   } finally {
     watch.end()
     const identities = processes.map((each) => each.identity)
-    const stopped = await stopCluster(flags.data, (line) => say(io, line), identities)
+    // A shell can outlast its cluster, and must not stop one that was started afterwards.
+    const stopped =
+      flags.shell && watch.isOver
+        ? 0
+        : await stopCluster(flags.data, (line) => say(io, line), identities)
     if (stopped > 0) say(io, `stopped ${stopped} ${stopped === 1 ? 'node' : 'nodes'}`)
   }
 }
