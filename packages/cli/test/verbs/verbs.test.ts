@@ -3,6 +3,7 @@ import { plainStyle } from '../../src/output/style'
 import { parseArguments } from '../../src/shell/arguments'
 import { splitWords } from '../../src/shell/parse'
 import { findVerb, VERBS } from '../../src/verbs'
+import { parseTypedValue } from '../../src/verbs/keys/typed-value'
 import { runVerb } from '../../src/verbs/run'
 import { FakeClient, STAMP } from '../fake-client'
 import { repairSummary } from '../samples'
@@ -120,6 +121,11 @@ describe('verbs: set', () => {
     expect((await client.getEntry('k', {}))?.value).toEqual(value)
   })
 
+  test('a value of several megabytes can be given as base64', () => {
+    const bytes = Buffer.alloc(4 * 2 ** 20, 7)
+    expect(bytes.equals(parseTypedValue(bytes.toString('base64'), 'base64') as Buffer)).toBe(true)
+  })
+
   test.each<[string, RegExp]>([
     ['set k', /needs either a VALUE or --file PATH/],
     ['set k v --file x', /either a VALUE or --file PATH/],
@@ -131,6 +137,7 @@ describe('verbs: set', () => {
     ['set k [1234567890123456789.5] --as json', /1234567890123456789.5 would lose digits/],
     ['set k 1.00000000012345678901e20 --as json', /would lose digits/],
     ['set k "a-b" --as base64', /not base64/],
+    ['set k A=== --as base64', /not base64/],
     ['set k b"\\xff" --as text', /not UTF-8/],
     ['set k --file latin1.txt --as text', /not UTF-8: at character 4 there is the byte e9/],
     ['set k v --as yaml', /--as must be one of/],

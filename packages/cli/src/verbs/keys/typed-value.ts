@@ -49,7 +49,8 @@ export function parseJsonWord(data: TextOrBytes): unknown {
 function parseBase64(text: string): Buffer {
   // Ignore whitespace, because tools that write base64 break it into lines.
   const digits = text.replaceAll(/\s+/g, '')
-  if (/^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/.test(digits)) {
+  // A pattern that repeats a group would overflow the stack on a value of a few megabytes.
+  if (digits.length % 4 === 0 && !/[^A-Za-z0-9+/]/.test(digits.replace(/==?$/, ''))) {
     return Buffer.from(digits, 'base64')
   }
   throw invalid(
