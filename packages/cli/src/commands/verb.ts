@@ -58,9 +58,10 @@ export async function runVerbCommand(
     login === undefined
       ? { client: new CassioClient(), connected: Promise.resolve() }
       : openClient(login)
-  // Stop on SIGHUP only at a terminal, so that a command under nohup survives that signal.
+  // Stop on SIGHUP only at a terminal, so that a lock's program under nohup survives that signal.
   const stopsOnHangUp = verb.endsInOrder === true && io.errors.isTTY === true
   const stop = new StopRequest(['SIGINT', 'SIGTERM', ...(stopsOnHangUp ? ['SIGHUP' as const] : [])])
+  stop.signal.addEventListener('abort', () => exitIfUnread(io, stop))
   const host = {
     client,
     connected,
@@ -90,6 +91,16 @@ export async function runVerbCommand(
     stop.forget()
     await client.disconnect()
   }
+}
+
+/** How long the reader of standard output may delay the end of a command after a signal. */
+const READER_WAIT_MS = 2_000
+
+/** Keeps a reader that has stopped reading from making the command ignore a signal. */
+function exitIfUnread(io: Io, stop: StopRequest): void {
+  setTimeout(() => {
+    if (io.output.writableLength > 0) process.exit(stop.exitCode(ExitCode.error))
+  }, READER_WAIT_MS).unref()
 }
 
 function verbOptions(verb: Verb, flags: VerbFlags): Map<string, OptionValue> {
