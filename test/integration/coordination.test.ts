@@ -1,7 +1,9 @@
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { deepTest } from '../tiers'
-import { Cluster, cassio } from './processes'
+import { CASSIO, Cluster, cassio } from './processes'
 import { Cleanup, until } from './world'
 
 const cleanup = new Cleanup()
@@ -49,5 +51,39 @@ describe('processes: coordination by the command', () => {
       'one has ended, 0 to go\n',
     ])
     expect(await worker).toEqual([0, '', ''])
+  })
+})
+
+describe('processes: signals to a verb', () => {
+  async function startVerbs() {
+    const cluster = await Cluster.start(cleanup)
+    const contact = ['--contact', cluster.addresses.join(), '--timeout-ms', '30000']
+    return (...words: string[]) => {
+      const child = spawn(process.execPath, [CASSIO, ...words, ...contact])
+      cleanup.add(() => void child.kill('SIGKILL'))
+      return { child, exited: once(child, 'exit') }
+    }
+  }
+
+  deepTest('lock outlives SIGHUP, and passes SIGQUIT on to its program', async () => {
+    const start = await startVerbs()
+    const { child, exited } = start('lock', 'k', "trap 'exit 0' QUIT; echo held; read line")
+    await once(child.stdout, 'data')
+    child.kill('SIGHUP')
+    child.kill('SIGQUIT')
+    expect(await exited).toEqual([0, null])
+  })
+
+  deepTest('SIGTERM ends a verb whose reader has stopped reading', async () => {
+    const start = await startVerbs()
+    const setting = start('set', 'k', '--file', '-')
+    setting.child.stdin.end(Buffer.alloc(900_000))
+    await setting.exited
+    const { child, exited } = start('get', 'k')
+    child.stdout.on('readable', () => {})
+    await once(child.stdout, 'readable')
+    child.kill('SIGTERM')
+    expect(await exited).toEqual([143, null])
+    child.stdout.destroy()
   })
 })

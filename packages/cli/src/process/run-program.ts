@@ -15,6 +15,24 @@ export interface ProgramOptions extends KillOptions {
  * @returns the exit code as a shell reports it, once the program and its descendants have exited.
  */
 export async function runProgram(commandLine: string, options: ProgramOptions): Promise<number> {
+  // These signals would end this process, and the program would continue without its lock.
+  // SIGHUP is not forwarded here, because Node.js hides whether it runs under `nohup`.
+  const quit = new AbortController()
+  const onHangUp = () => {}
+  const onQuit = () => quit.abort()
+  process.on('SIGHUP', onHangUp).on('SIGQUIT', onQuit)
+  try {
+    return await runToEnd(commandLine, options, quit.signal)
+  } finally {
+    process.off('SIGHUP', onHangUp).off('SIGQUIT', onQuit)
+  }
+}
+
+async function runToEnd(
+  commandLine: string,
+  options: ProgramOptions,
+  quit: AbortSignal,
+): Promise<number> {
   const { environment, stop } = options
   // On a terminal the program must stay in our process group, so that it can read from the terminal
   // and so that Ctrl-C reaches both the program and this process.
@@ -36,6 +54,7 @@ export async function runProgram(commandLine: string, options: ProgramOptions): 
   inherited?.on('error', () => {}).resume()
   if (stop.aborted) end()
   stop.addEventListener('abort', end)
+  quit.addEventListener('abort', () => stopper.stop(hasOwnGroup ? 'SIGQUIT' : undefined))
   try {
     return await new Promise((resolve, reject) => {
       child.on('error', reject)

@@ -13,7 +13,6 @@ const ONE_KEY_PRESS_MS = 400
 /**
  * Calls `stop` at the first signal. A second signal ends the process immediately.
  *
- * @param signals Leave out SIGHUP if the command should outlive its terminal under `nohup`.
  * @returns a function that removes the listeners.
  */
 export function onStopSignal(
