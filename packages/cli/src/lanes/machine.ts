@@ -59,6 +59,8 @@ export class Machine {
   static async open(text: string, options: NodeOptions): Promise<Machine | undefined> {
     const { ports, ...given } = options
     const { disk, logger } = ports!
+    // A lane that restarts must find its data, even if a link in the path has changed meanwhile.
+    if (disk.realPath) given.dataDirectory = await disk.realPath(given.dataDirectory)
     const machine = new Machine(given, coresOf(text, given), disk, logger)
     await machine.refresh(() => false)
     const { cores, plan } = machine
