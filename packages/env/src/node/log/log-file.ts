@@ -74,10 +74,11 @@ export class LogFile {
   }
 
   private rotateIfFull(): void {
-    // The file may have been moved away and not created again yet.
-    const size = statSync(this.path, { throwIfNoEntry: false })?.size ?? 0
-    if (size < this.rotateAtBytes) return
+    let size = 0
     try {
+      // The file may have been moved away, or its folder may have become inaccessible.
+      size = statSync(this.path, { throwIfNoEntry: false })?.size ?? 0
+      if (size < this.rotateAtBytes) return
       this.rotate()
       this.rotateAtBytes = this.bounds.bytesMax
     } catch {

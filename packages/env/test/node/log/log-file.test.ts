@@ -61,6 +61,16 @@ describe('log file', () => {
     expect(readFileSync(join(directory, 'moved', 'node.log'), 'utf8')).toBe('a\n')
   })
 
+  test('the folder can no longer be entered: lines are still written', () => {
+    const file = new LogFile(path)
+    jest.spyOn(fs, 'statSync').mockImplementationOnce(() => {
+      throw Object.assign(new Error('permission denied'), { code: 'EACCES' })
+    })
+    file.write('a\n')
+    file.write('b\n')
+    expect(readFileSync(path, 'utf8')).toBe('a\nb\n')
+  })
+
   test('the disk is full in the middle of a line: the next one is whole', () => {
     const file = new LogFile(path)
     const write = fs.writeSync
