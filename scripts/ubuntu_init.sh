@@ -217,13 +217,15 @@ check_join() {
 # Copies settings with one of them set, in the place of those that it excludes. They may be lists over several lines.
 #   with_setting NAME VALUE [EXCLUDED...] < FILE
 with_setting() {
-  awk -v names=" $1 ${*:3} " -v line="$1: '$2'" '
-    match($0, /^[a-z-]+:/) && index(names, " " substr($0, 1, RLENGTH - 1) " ") {
-      if (!found) print line
-      found = 1; inside = 1; next
+  LC_ALL=C awk -v names=" $1 ${*:3} " -v line="$1: '$2'" '
+    # A setting lasts until the next name, which may have capitals, quotes or a byte-order mark.
+    match($0, /^[^ \t#{-][^:#{]*:/) {
+      name = tolower(substr($0, 1, RLENGTH))
+      gsub(/[^a-z-]/, "", name)
+      inside = index(names, " " name " ")
+      if (inside && !found++) print line
     }
-    inside && /^([ \t]|-)/ { next }
-    { inside = 0; print }
+    !inside || /^(#|\r?$)/ { print }
     END { if (!found) print line }'
 }
 
@@ -277,7 +279,7 @@ write_cores() {
 
 # Prints a setting that has one value; nothing if it is not set.
 setting() {
-  if [[ -f $SETTINGS ]]; then sed -n "s/^$1: *['\"]*\([^'\" #]*\).*/\1/p" "$SETTINGS"; fi
+  if [[ -f $SETTINGS ]]; then sed -n "s/^$1: *['\"]*\([^'\"#[:space:]]*\).*/\1/p" "$SETTINGS"; fi
 }
 
 # The top of a new volume has a lost+found.

@@ -107,3 +107,21 @@ testOnUnix('bash')('release: the tag: must name the version of the sources', () 
   expect(release(`v${version}`).status).toBe(0)
   expect(release('v0.0.1')).toMatchObject({ status: 1, stderr: expect.stringContaining(version) })
 })
+
+testOnUnix('bash')(
+  'ubuntu_init: settings that were edited by hand: are replaced as a whole',
+  () => {
+    const [functions] = read('scripts/ubuntu_init.sh').split('# ---- What is asked')
+    const script = `${functions}\nwith_setting members c:1 join`
+    for (const members of [
+      'members:\n  - a:1\n#  - old:1\n\n  - b:1\n',
+      '\ufeffmembers:\r\n  - a:1\r\n',
+      '"members" : [\n  a:1\n]\n',
+      'Join:\n- a:1\n',
+    ]) {
+      const input = `${members}tls-names:\n  - db\n`
+      const { stdout } = spawnSync('bash', ['-c', script], { input, encoding: 'utf8' })
+      expect(parse(stdout)).toEqual({ members: 'c:1', 'tls-names': ['db'] })
+    }
+  },
+)
