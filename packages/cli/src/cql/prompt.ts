@@ -6,7 +6,7 @@ import { renderMessage } from '../output/value'
 import { type Io, say } from '../process/io'
 import { HISTORY_LINES_MAX, History, historyPath } from '../shell/history'
 import { addHistorySearch } from '../shell/history-search'
-import { mendReadline } from '../shell/mend-readline'
+import { dropLine, mendReadline } from '../shell/mend-readline'
 import type { VerbCall } from '../verbs/verb'
 import { type CqlShell, nameOfLevel, StatementLines } from './cql-shell'
 import { explained } from './open-session'
@@ -81,11 +81,9 @@ export async function runPrompt(shell: CqlShell, call: VerbCall, io: Io): Promis
     if (running === undefined) work = runWaiting()
   })
   readline.on('SIGINT', () => {
+    dropLine(readline, io.output)
     if (running !== undefined) return running.abort()
     lines = new StatementLines()
-    // Moves to the end of the line, then deletes everything before it.
-    readline.write(null, { ctrl: true, name: 'e' })
-    readline.write(null, { ctrl: true, name: 'u' })
     io.output.write('\n')
     prompt()
   })

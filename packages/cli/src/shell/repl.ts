@@ -1,21 +1,21 @@
 import { clearLine, createInterface, cursorTo, type Interface } from 'node:readline'
-import { DEFAULT_KEYSPACE } from '@cassiopeia/protocol'
+import { DEFAULT_KEYSPACE, mayHaveCqlPassword } from '@cassiopeia/protocol'
 import { type Io, say } from '../process/io'
-import { complete } from './complete'
+import { type Completion, complete } from './complete'
 import { HISTORY_LINES_MAX, type History } from './history'
 import { addHistorySearch } from './history-search'
-import { mendReadline } from './mend-readline'
+import { dropLine, mendReadline } from './mend-readline'
 import type { Notices } from './notices'
 import { openQuote } from './parse'
 import type { Session } from './session'
 
 /**
  * The interactive shell: prompt, line editing, history and completion. Ctrl-C interrupts the
- * running command. At the prompt, Ctrl-C clears the line, or explains how to leave.
+ * running command and drops what has been typed. On an empty line it explains how to leave.
  */
 export class Repl {
   private readonly readline: Interface
-  /** Lines that were typed or pasted while a command was running. */
+  /** Commands that were typed or pasted while a command was running. */
   private readonly waiting: string[] = []
   /** The earlier lines of a command whose quote is still open. The next line is appended. */
   private begun = ''
@@ -39,8 +39,7 @@ export class Repl {
       history: recalled,
       historySize: HISTORY_LINES_MAX,
       removeHistoryDuplicates: true,
-      completer: (line: string) =>
-        complete(line, [DEFAULT_KEYSPACE, ...session.keyspaces.map(({ name }) => name)]),
+      completer: (line: string) => this.onTab(line),
     })
     addHistorySearch(this.readline, io, recalled, () => this.running === undefined)
     session.ask = (question, signal) => this.ask(question, signal)
@@ -86,17 +85,23 @@ export class Repl {
     })
   }
 
+  private onTab(line: string): Completion {
+    // Inside quotes a tab is data. Readline cannot tell it from a key if a paste pauses there.
+    if (openQuote(this.begun + line) !== undefined) return [['\t'], '']
+    return complete(line, [DEFAULT_KEYSPACE, ...this.session.keyspaces.map(({ name }) => name)])
+  }
+
   private onLine(line: string): void {
-    this.history.add(line)
-    this.waiting.push(line)
+    const command = this.begun + line
+    this.history.add(line, mayHaveCqlPassword(command))
+    this.begun = openQuote(command) === undefined ? '' : `${command}\n`
+    if (this.begun === '') this.waiting.push(command)
     if (this.running === undefined) this.work = this.runWaiting()
   }
 
   private async runWaiting(): Promise<void> {
     while (this.waiting.length > 0) {
-      const line = this.begun + this.waiting.shift()!
-      this.begun = openQuote(line) === undefined ? '' : `${line}\n`
-      if (this.begun !== '') continue
+      const line = this.waiting.shift()!
       this.running = new AbortController()
       const outcome = await this.session.runLine(line, this.running.signal)
       this.running = undefined
@@ -109,21 +114,16 @@ export class Repl {
   }
 
   private onInterrupt(): void {
-    if (this.running !== undefined) {
-      this.waiting.length = 0
-      this.running.abort()
-      return
-    }
     const wasEmpty = this.readline.line === '' && this.begun === ''
     const wasBegun = this.begun !== ''
     this.begun = ''
-    // Moves to the end of the line, then deletes everything before it.
-    this.readline.write(null, { ctrl: true, name: 'e' })
-    this.readline.write(null, { ctrl: true, name: 'u' })
+    this.waiting.length = 0
+    this.running?.abort()
+    dropLine(this.readline, this.io.output)
+    if (this.running !== undefined) return
     if (wasEmpty)
       this.showNotice('type quit or press Ctrl-D to leave; type help for a list of verbs')
-    if (!wasBegun) return
-    this.io.output.write('\n')
+    if (wasBegun) this.io.output.write('\n')
     this.prompt()
   }
 

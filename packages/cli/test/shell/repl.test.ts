@@ -137,6 +137,40 @@ describe('repl: on a terminal', () => {
     expect(person.client.stored.get(Buffer.from('b').toString('hex'))?.value).toBe('<hello>')
   })
 
+  test.each([
+    ['into the middle of a line', ['set b "<>"', '\u0002\u0002', '\tx\ty\t'], '<\tx\ty\t>'],
+    ['between words, before the cursor', ['v', '\u0001', 'set\tb\t1'], '1v'],
+    ['at the end of a piece', ["set b 'x\t", 'y\rse\t', "z'"], 'x\ty\nse\tz'],
+  ])('tabs pasted %s: are kept', async (_, pieces, value) => {
+    const person = new Person()
+    for (const keys of [...pieces, '\rquit\r']) person.type(keys)
+    await person.done
+    expect(person.client.stored.get(Buffer.from('b').toString('hex'))?.value).toBe(value)
+  })
+
+  test('a password on a later line of a command: is kept out of the history', async () => {
+    const added = jest.spyOn(History.prototype, 'add')
+    const person = new Person()
+    person.type(`set a "CREATE ROLE ada WITH PASSWORD =\r'secret'"\rquit\r`)
+    await person.done
+    expect(added).toHaveBeenCalledWith(`'secret'"`, true)
+    added.mockRestore()
+  })
+
+  test('Ctrl-C while a command runs: drops the unfinished end of a paste too', async () => {
+    const person = new Person()
+    person.client.isSilent = true
+    person.type("get a\rset b 'x\ry' del old")
+    await person.sees('del old')
+    person.type(CTRL_C)
+    await person.sees('CASSIO_ABORTED')
+    await person.sees('cassio> ')
+    person.type(`timing off\r${CTRL_D}`)
+    await person.done
+    expect(person.screen).toContain('off\n')
+    expect(person.client.calls).toHaveLength(1)
+  })
+
   test('Ctrl-D behind pasted lines: they are run, and a question is answered with no', async () => {
     const person = new Person()
     person.type(`set a 1\rset b 2\rdelete-all\rset c 3\r${CTRL_D}`)
