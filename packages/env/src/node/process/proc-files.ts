@@ -5,6 +5,7 @@ import { systemCode } from '../../system-error'
 export interface ProcessFacts {
   /** Whether the process is a zombie: it has ended, but its parent has not reaped it. */
   readonly hasEnded: boolean
+  readonly parent: number
   readonly group: number
   readonly startTicks: string
 }
@@ -19,15 +20,15 @@ export function pidExists(pid: number): boolean {
 }
 
 /**
- * @see proc_pid_stat(5): the state is field 3, the group field 5, and the start time field 22. The
- *   name, field 2, may contain ')'.
+ * @see proc_pid_stat(5): the state is field 3, the parent field 4, the group field 5, and the start
+ *   time field 22. The name, field 2, may contain ')'.
  */
 export function factsOf(pid: number | 'self'): ProcessFacts | undefined {
   const stat = readProc(`${pid}/stat`)?.toString('latin1')
   if (stat === undefined) return undefined
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
   const hasEnded = fields[0] === 'Z' || fields[0] === 'X'
-  return { hasEnded, group: Number(fields[2]), startTicks: fields[19]! }
+  return { hasEnded, parent: Number(fields[1]), group: Number(fields[2]), startTicks: fields[19]! }
 }
 
 /** The result of `startOf` for a process that has ended. */

@@ -1,7 +1,7 @@
 import type { ChildProcess } from 'node:child_process'
 import { readdirSync, readlinkSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { factsOf } from './proc-files'
+import { factsOf, startOf } from './proc-files'
 import { HAS_PROCESS_GROUPS, killWindowsTree } from './process-tree'
 
 export interface KillOptions {
@@ -18,13 +18,15 @@ const TIMER_MS_MAX = 2 ** 31 - 1
 /**
  * Stops a program and its descendants: first with a signal that they can handle, then with SIGKILL.
  * If the program has its own process group, the whole group is signalled. If the program shares our
- * group, its descendants are recognized by the pipe that they inherit from it as descriptor 3. This
- * works only on Linux; elsewhere only the program itself gets the signal.
+ * group, its descendants are recognized by their parents, or by the pipe that they inherit from it
+ * as descriptor 3. This works only on Linux; elsewhere only the program itself gets the signal.
  *
  * Windows has no signal that a program can handle, so there the first signal kills.
  */
 export class ProgramStopper {
   private readonly pipe: string | undefined
+  /** The start of each process that was found, so that it is still known after its parent's end. */
+  private readonly starts = new Map<number, string | undefined>()
   private timer: NodeJS.Timeout | undefined
   private wasKilled = false
 
@@ -35,6 +37,7 @@ export class ProgramStopper {
     private readonly options: KillOptions,
   ) {
     this.pipe = hasOwnGroup ? undefined : pipeOf(child.pid)
+    if (!hasOwnGroup && child.pid !== undefined) this.starts.set(child.pid, startOf(child.pid))
   }
 
   /** @param signal Undefined if the terminal has already sent one. */
@@ -67,19 +70,40 @@ export class ProgramStopper {
   }
 
   private send(signal: NodeJS.Signals): void {
-    const { child, pipe } = this
+    const { child } = this
     if (child.pid === undefined) return
     if (!HAS_PROCESS_GROUPS) return void killWindowsTree(child)
     if (this.hasOwnGroup) return void trySignal(-child.pid, signal)
-    const group = pipe === undefined ? [] : membersOf(groupOf('self'))
-    const heirs = group.filter((pid) => pid !== child.pid && pipeOf(pid) === pipe)
+    const heirs = this.findFamily().filter((pid) => pid !== child.pid)
     child.kill(signal)
     for (const pid of heirs) trySignal(pid, signal)
   }
 
+  /** Finds the program and its descendants among the processes of our own group. */
+  private findFamily(): number[] {
+    const { pipe, starts } = this
+    const group = groupOf('self')
+    const members = group === undefined ? [] : membersOf(group)
+    const parents = members.map((pid) => factsOf(pid)?.parent)
+    const family = new Set(
+      members.filter(
+        (pid) =>
+          (starts.has(pid) && starts.get(pid) === startOf(pid)) ||
+          (pipe !== undefined && pipeOf(pid) === pipe),
+      ),
+    )
+    // The loop also visits the processes that it adds.
+    for (const pid of family) {
+      starts.set(pid, startOf(pid))
+      for (const [i, member] of members.entries()) if (parents[i] === pid) family.add(member)
+    }
+    return [...family]
+  }
+
   private isGroupAlive(): boolean {
+    if (!this.hasOwnGroup) return this.findFamily().length > 0
     const { pid } = this.child
-    if (!this.hasOwnGroup || pid === undefined || !trySignal(-pid, 0)) return false
+    if (pid === undefined || !trySignal(-pid, 0)) return false
     // Zombies do not count, because in a container they may never be reaped.
     return groupOf('self') === undefined || membersOf(pid).length > 0
   }

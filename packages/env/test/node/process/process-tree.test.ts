@@ -22,6 +22,26 @@ testWithTree('program stopper: a shell has started a program: both end', async (
   expect(code).not.toBe(0)
 })
 
+const testWithProc = testIf(process.platform === 'linux', '/proc')
+
+testWithProc.each([
+  ['is signalled', ':', Number.POSITIVE_INFINITY],
+  ['is killed after the end of its parent', 'trap "" TERM', 50],
+])('program stopper: a descendant in our group without the pipe %s', async (_, trap, afterMs) => {
+  const shell = spawn(`sh -c '${trap}; echo started; exec sleep 60' 3>&-; true`, {
+    shell: true,
+    stdio: ['ignore', 'pipe', 'ignore', 'pipe'],
+  })
+  const stopper = new ProgramStopper(shell, false, { killAfterMs: afterMs, onKill() {} })
+  const [exited, closed] = [once(shell, 'exit'), once(shell, 'close')]
+  await once(shell.stdout!, 'data')
+  stopper.stop('SIGTERM')
+  await exited
+  await stopper.finish()
+  // Standard output closes only when the descendant has ended, too.
+  expect(await closed).toEqual([null, 'SIGTERM'])
+})
+
 testOnUnix('sh')('process tree: taskkill fails: the child is killed, with a warning', async () => {
   const root = mkdtempSync(join(tmpdir(), 'cassio-taskkill-'))
   mkdirSync(join(root, 'System32'))
