@@ -360,12 +360,21 @@ function addVerb(
       `\nExamples:\n${verb.examples.map((each) => `  cassio ${each}\n`).join('')}`,
     )
     .action(async () => {
+      forgetUnfitLevel(command, verb)
       const run =
         verb.name === 'token'
           ? (require('../commands/token') as typeof import('../commands/token')).runToken
           : (require('../commands/verb') as typeof import('../commands/verb')).runVerbCommand
       finish(await run(verb, command.args, command.opts(), args.slice(1), io))
     })
+}
+
+/** A level for reads and writes in the environment or the URL must not keep `watch` from running. */
+function forgetUnfitLevel(command: Command, verb: Verb): void {
+  const levels = verb.options.find(({ name }) => name === 'consistency')?.choices
+  if (levels === undefined || command.getOptionValueSource('consistency') !== 'env') return
+  if (levels.includes(command.getOptionValue('consistency').toUpperCase())) return
+  command.setOptionValue('consistency', undefined)
 }
 
 /** The connection flags that `--help` shows. The others are listed only by `--help-all`. */

@@ -130,3 +130,16 @@ onLinux(
   },
   120_000,
 )
+
+test('url: a level that only reads and writes have: watch runs, unless it is typed', async () => {
+  const variables = { CASSIO_URL: urlOf('default', '?consistency=ONE') }
+  const words = ['watch', 'watched', '--limit', '1']
+  let text: string | undefined
+  const watching = command(words, variables).then((printed) => {
+    text = printed
+  })
+  while (text === undefined) await root.set('watched', 1)
+  await watching
+  expect(text).toBe('"watched"\t1\n')
+  expect(await command([...words, '--consistency', 'ONE'], variables)).toContain('CASSIO_INVALID')
+}, 120_000)
