@@ -1,6 +1,6 @@
-import { spawn } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { readFile } from 'node:fs/promises'
+import { open, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { deepTest } from '../tiers'
 import { CASSIO, Cluster, cassio } from './processes'
@@ -85,5 +85,16 @@ describe('processes: signals to a verb', () => {
     child.kill('SIGTERM')
     expect(await exited).toEqual([143, null])
     child.stdout.destroy()
+  })
+})
+
+describe('processes: the surroundings of a verb', () => {
+  deepTest('set refuses a directory as standard input', async () => {
+    const directory = await open(__dirname)
+    cleanup.add(() => directory.close())
+    const cluster = await Cluster.start(cleanup)
+    const words = [CASSIO, 'set', 'k', '--file', '-', '--contact', cluster.addresses.join()]
+    const { status, stderr } = spawnSync(process.execPath, words, { stdio: [directory.fd] })
+    expect([status, String(stderr)]).toEqual([2, expect.stringContaining('EISDIR')])
   })
 })

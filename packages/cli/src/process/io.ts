@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import { closeSync, fstatSync, writeFileSync } from 'node:fs'
+import { closeSync, createReadStream, fstatSync, writeFileSync } from 'node:fs'
 import { type Readable, Writable } from 'node:stream'
 import { isatty } from 'node:tty'
 import { isOneFile, shellWord } from '@cassiopeia/env'
@@ -44,7 +44,7 @@ export function makeIo(
 
 export function processIo(): Io {
   const streams = {
-    input: process.stdin,
+    input: standardInput(),
     output: isFile(STDOUT) ? new FileOutput(STDOUT) : process.stdout,
     errors: process.stderr,
     environment: process.env,
@@ -52,7 +52,16 @@ export function processIo(): Io {
   return isOneFile ? makeIo(streams, shellWord(process.argv0)) : makeIo(streams)
 }
 
+const STDIN = 0
 const STDOUT = 1
+
+/** Node.js presents a directory or a disk as empty input, which `set` would store as the value. */
+function standardInput(): Io['input'] {
+  if (process.platform === 'win32') return process.stdin
+  const stats = fstatSync(STDIN)
+  if (!stats.isDirectory() && !stats.isBlockDevice()) return process.stdin
+  return createReadStream('', { fd: STDIN, autoClose: false })
+}
 
 /** Returns an error if standard output failed. A reader that closed its pipe is no error. */
 export function outputFailure({ outputLost }: Io): CassioError | undefined {

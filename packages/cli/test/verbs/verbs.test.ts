@@ -290,6 +290,7 @@ describe('verbs: get, exists, ttl', () => {
       finding: 'missing',
     })
     expect((await run('incr stock -1 --min -5', client)).text).toBe('-1\n')
+    await expect(run('incr stock ""', client)).rejects.toThrow('BY must be a whole number')
     await expect(run('incr stock --max many', client)).rejects.toThrow(
       '--max must be a whole number',
     )

@@ -25,7 +25,7 @@ export const incr: Verb = {
   async run({ connect, input, request, print }) {
     const [key, text = '1'] = input.operands
     const by = Number(text)
-    if (!Number.isSafeInteger(by))
+    if (String(text).trim() === '' || !Number.isSafeInteger(by))
       throw invalid(
         `BY must be a whole number of up to ${Number.MAX_SAFE_INTEGER}, not ${JSON.stringify(text)}`,
       )
