@@ -1,6 +1,8 @@
 #!/usr/bin/env bash
 # Makes packages for Debian, Ubuntu and the systems with RPM from the one executable and `packaging`.
 set -euo pipefail
+# The modes in a package must not depend on who makes it.
+umask 022
 
 root="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)"
 out="$root/dist"
@@ -91,6 +93,7 @@ make_deb() {
   mkdir "$package"
   cp -a "$2/." "$package"
   cp -r "$root/packaging/deb" "$package/DEBIAN"
+  chmod -R go+rX "$package/DEBIAN"
   sed -i "s/@VERSION@/$3/; s/@ARCHITECTURE@/$4/; s/@KIBIBYTES@/$(du -sk "$2" | cut -f 1)/" \
     "$package/DEBIAN/control"
   (cd "$package" && find etc -type f -printf '/%p\n' > DEBIAN/conffiles &&

@@ -41,7 +41,9 @@ async function pack(format: 'deb' | 'rpm', version: string): Promise<string> {
   const out = await cleanup.directory()
   const args = ['--quick', '--format', format, '--version', version, '--out', out, oneFile]
   const script = join(ROOT, 'scripts', 'linux-packages.sh')
-  const { status, stderr } = spawnSync(script, args, { encoding: 'utf8' })
+  // A strict umask must not show in the package.
+  const strict = ['-c', 'umask 077 && exec "$@"', 'sh', script, ...args]
+  const { status, stderr } = spawnSync('sh', strict, { encoding: 'utf8' })
   // Without --quick that takes minutes: it says what it does before it begins.
   expect([status, stderr]).toEqual([0, expect.stringMatching(/^packing \d+M into .*\.(deb|rpm)$/m)])
   return join(out, readdirSync(out)[0]!)
