@@ -229,6 +229,9 @@ with_setting() {
     END { if (!found) print line }'
 }
 
+# Prints the names and values in a settings file, without comments, quotes and the marks of lists.
+words_of() { sed -E 's/(^|[[:space:]])#.*//; s/^ *- //' "$1" | tr -s "[:space:]'\",[]" '[\n*]'; }
+
 write_settings() {
   local way=(members "$members" join add found)
   if [[ -n $join ]]; then way=(join "$join" members found); fi
@@ -238,11 +241,12 @@ write_settings() {
     else
       with_setting listen "$listen" < "$SETTINGS" | with_setting "${way[@]}" > "$work/settings"
       # Once a node is in a cluster, its settings do not change who else is.
-      if ! cmp -s "$work/settings" "$SETTINGS" && has_data; then
+      if ! has_data; then
+        put "$work/settings" "$SETTINGS" 644 root
+      elif [[ $(words_of "$work/settings") != "$(words_of "$SETTINGS")" ]]; then
         fail "this node has data of a cluster already, whose members are changed by: ${sudo}cassio members --help
 $SETTINGS and $DATA stay as they are"
       fi
-      put "$work/settings" "$SETTINGS" 644 root
     fi
   fi
   if [[ -n $secret_file ]]; then put "$secret_file" "$SECRET" 640 cassiopeia; fi

@@ -125,3 +125,19 @@ testOnUnix('bash')(
     }
   },
 )
+
+testOnUnix('bash')('ubuntu_init: a node with data: only other members are refused', () => {
+  const [functions] = read('scripts/ubuntu_init.sh').split('# ---- What is asked')
+  const run = (members: string) => {
+    const script = `work="$(mktemp -d)"; trap 'rm -r "$work"' EXIT
+      cp packaging/cassiopeia.yaml "$work/earlier"
+      ${functions!.replace(/SETTINGS=\S+/, 'SETTINGS="$work/earlier"')}
+      has_data() { true; }
+      put() { false; }
+      listen=127.0.0.1:9000 members=${members}
+      write_settings`
+    return spawnSync('bash', ['-c', script], { cwd: ROOT, encoding: 'utf8' })
+  }
+  expect(run('127.0.0.1:9000').status).toBe(0)
+  expect(run('127.0.0.1:9000,a:1').stderr).toContain('this node has data of a cluster already')
+})
