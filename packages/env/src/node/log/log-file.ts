@@ -18,6 +18,11 @@ export interface LogBounds {
 
 export const LOG_BOUNDS: LogBounds = Object.freeze({ bytesMax: 8 * 1024 * 1024, partsMax: 3 })
 
+const STREAMS: ReadonlyMap<string, number> = new Map([
+  ['/dev/stdout', 1],
+  ['/dev/stderr', 2],
+])
+
 /**
  * A log file of limited size, written synchronously. Rotation copies the file and then empties it.
  * Renaming would not work: Node.js reports a crash through a descriptor of its own, which would
@@ -66,14 +71,22 @@ export class LogFile {
     const earlier = this.descriptor
     this.descriptor = this.open()
     this.isTorn = false
-    closeSync(earlier)
+    if (earlier !== STREAMS.get(this.path)) closeSync(earlier)
   }
 
   private open(): number {
-    return openSync(this.path, 'a', PRIVATE_FILE)
+    try {
+      return openSync(this.path, 'a', PRIVATE_FILE)
+    } catch (error) {
+      // Under systemd these streams are sockets, which cannot be opened by their names.
+      const stream = STREAMS.get(this.path)
+      if (stream === undefined) throw error
+      return stream
+    }
   }
 
   private rotateIfFull(): void {
+    if (STREAMS.has(this.path)) return
     let size = 0
     try {
       // The file may have been moved away, or its folder may have become inaccessible.
