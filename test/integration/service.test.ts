@@ -131,6 +131,16 @@ describe('processes: a node as a service', () => {
     await until('the warning', () => node.stderr.includes('others can write to the data directory'))
   })
 
+  onUnix('a secret from a pipe beside a settings file, and a log to a socket', async () => {
+    const { args } = await placeForNode()
+    const script = 'exec "$@" --config <(echo log-file: /dev/stderr) --secret-file <(seq -s x 20)'
+    const node = new Child(spawn('bash', ['-c', script, 'bash', process.execPath, CASSIO, ...args]))
+    cleanup.add(() => node.kill())
+    await untilFormed(node)
+    node.signal('SIGHUP')
+    await until('the log continues', () => node.stderr.includes('the log file was opened anew'))
+  })
+
   const hasScript = process.platform === 'linux' && existsSync('/usr/bin/script') ? test : test.skip
   hasScript('on a terminal: text instead of JSON, and it outlives the terminal', async () => {
     const { args } = await placeForNode()

@@ -21,11 +21,11 @@ import { ExitCode } from '../process/exit-codes'
 import { type Io, say } from '../process/io'
 import { restartNode } from '../process/restart'
 import { onStopSignal } from '../process/signals'
-import { addSettingsFile } from '../settings/read-settings'
+import { readSettings } from '../settings/read-settings'
 import { CORES, nodeFlags, parseNodeFlags, SPREADS } from './node-flags'
 import { type LogFlags, type NodeLog, oneOf, openNodeLog } from './node-log'
 import { MMAP_THRESHOLD, mustRestart, tuneMemory } from './node-memory'
-import { readNodeSecrets } from './secret'
+import { type NodeSecrets, readNodeSecrets } from './secret'
 import { startExitCode } from './start-exit-code'
 
 export interface NodeFlags extends LogFlags, Readonly<Record<string, string | undefined>> {
@@ -47,9 +47,11 @@ export async function runNode(given: NodeFlags, io: Io): Promise<number> {
   let log: NodeLog | undefined
   try {
     if (io.environment._CASSIO_LANE === undefined) {
-      const flags = await addSettingsFile(given, io.environment)
+      const checked =
+        given.config === undefined ? undefined : await readSettings(given, io.environment)
+      const flags = checked?.texts ?? given
       log = openNodeLog(flags, io)
-      return await runMachine(flags, io, log)
+      return await runMachine(flags, io, log, checked?.secrets)
     }
     const lane = require('../lanes/lane') as typeof import('../lanes/lane')
     const stopping = lane.laneStopRequested()
@@ -66,12 +68,17 @@ export async function runNode(given: NodeFlags, io: Io): Promise<number> {
 }
 
 /** Runs the node in this process, in a restarted one, or in lanes. */
-async function runMachine(flags: NodeFlags, io: Io, log: NodeLog): Promise<number> {
+async function runMachine(
+  flags: NodeFlags,
+  io: Io,
+  log: NodeLog,
+  secrets?: NodeSecrets,
+): Promise<number> {
   const { logger } = log
   guardProcess(log)
   logger.info('starting', { version: readVersion(), node: process.version, data: flags.data })
   const stopping = stopRequested(logger)
-  const options = readOptions(flags, io, logger)
+  const options = readOptions(flags, io, logger, secrets)
   const { memory } = parseNodeOptions(options)
   const cores = oneOf(CORES, 'cores', flags.cores ?? '1')
   const isByAddress = oneOf(SPREADS, 'spread', flags.spread ?? 'addresses') === 'addresses'
@@ -213,8 +220,12 @@ class RemovalNotice {
   }
 }
 
-function readOptions(flags: NodeFlags, io: Io, logger: Logger): NodeOptions {
-  const secrets = readNodeSecrets(flags, io.environment)
+function readOptions(
+  flags: NodeFlags,
+  io: Io,
+  logger: Logger,
+  secrets: NodeSecrets = readNodeSecrets(flags, io.environment),
+): NodeOptions {
   return {
     ...parseNodeFlags(nodeFlags(NODE_OPTION_TABLE), flags),
     ...secrets,

@@ -27,12 +27,17 @@ export function readSecret(
 export function readNodeSecrets(
   { secretFile, secretFileAlso = '' }: SecretFlags,
   environment: Readonly<Record<string, string | undefined>>,
-): { secret?: string; secretsAlso?: string[] } {
+): NodeSecrets {
   const secret = readSecret(secretFile, environment)
   const secretsAlso = splitList(secretFileAlso).map((path) => readSecretFile(path))
   if (secretsAlso.length === 0) return secret === undefined ? {} : { secret }
   if (secret !== undefined) return { secret, secretsAlso }
   throw configError('--secret-file-also needs the secret itself: --secret-file or CASSIO_SECRET')
+}
+
+export interface NodeSecrets {
+  readonly secret?: string
+  readonly secretsAlso?: string[]
 }
 
 export interface SecretFlags {

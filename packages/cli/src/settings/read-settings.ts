@@ -8,11 +8,13 @@ import {
   parseNodeFlags,
 } from '../commands/node-flags'
 import { oneOf } from '../commands/node-log'
-import { readNodeSecrets } from '../commands/secret'
+import { type NodeSecrets, readNodeSecrets } from '../commands/secret'
 import { type LayeredSettings, type Texts, withSettingsFile } from './node-settings'
 
 export interface CheckedSettings<Given extends Texts> extends LayeredSettings<Given> {
   readonly parsed: NodeSettings
+  /** A secret file may be a pipe, which cannot be read again. */
+  readonly secrets: NodeSecrets
 }
 
 /**
@@ -34,18 +36,10 @@ export async function readSettings<Given extends Texts>(
       const { checkCores } = require('../lanes/machine') as typeof import('../lanes/machine')
       checkCores(cores, { ...options, ...secrets })
     }
-    return { ...layers, parsed }
+    return { ...layers, parsed, secrets }
   } catch (error) {
     throw error instanceof CassioError ? withSources(error, given, layers) : error
   }
-}
-
-/** Merges the settings file, if any, into the flags and variables. Throws like `readSettings`. */
-export async function addSettingsFile<Given extends Texts>(
-  given: Given,
-  environment: Texts,
-): Promise<Given> {
-  return given.config === undefined ? given : (await readSettings(given, environment)).texts
 }
 
 function withSources(error: CassioError, given: Texts, { inFile }: LayeredSettings<Texts>): Error {
