@@ -52,6 +52,25 @@ describe('processes: members that come and go', () => {
     expect(await run('mget', ...keys, ...all)).toMatchObject({ code: 0, stdout: values })
   })
 
+  test('cluster add, start: a refusal leaves no new node, and none starts without the secret', async () => {
+    const { data, flags } = await placeForCluster(cleanup)
+    const withSecret = { environment: { ...environment, CASSIO_SECRET: 's'.repeat(32) } }
+    const start = ['cluster', 'start', '--detach', '--nodes', '2', ...flags]
+    const add = ['cluster', 'add', '--data', data]
+    expect((await cassio(start, cleanup, withSecret)).code).toBe(0)
+    const pids = await pidsIn(data)
+    expect(await cassio([...add, '--rf', '5'], cleanup, withSecret)).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining('was removed again'),
+    })
+    process.kill(pids[1]!, 'SIGKILL')
+    await until('it has ended', () => !isRunning(pids[1]!))
+    const refusal = { code: 2, stderr: expect.stringContaining('set CASSIO_SECRET') }
+    expect(await run(...start)).toMatchObject(refusal)
+    expect(await run(...add)).toMatchObject(refusal)
+    expect(await pidsIn(data)).toEqual(pids)
+  })
+
   deepTest(
     'node --join, members --add, --drain: it ends by itself, and cannot come back with its data',
     async () => {

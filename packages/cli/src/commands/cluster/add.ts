@@ -1,8 +1,6 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { shellWord } from '@cassiopeia/env'
 import { CassioError, sharedHostWarning } from '@cassiopeia/protocol'
-import { findFoundings } from '../../local-cluster/founding'
 import { launch } from '../../local-cluster/launcher'
 import type { ClusterPlan } from '../../local-cluster/node-arguments'
 import {
@@ -13,25 +11,20 @@ import {
   splitPort,
   takenPorts,
 } from '../../local-cluster/ports'
-import {
-  type ClusterState,
-  nodeDirectory,
-  readState,
-  writeState,
-} from '../../local-cluster/state-file'
-import { isNodeRunning } from '../../local-cluster/stop-processes'
+import { nodeDirectory, writeState } from '../../local-cluster/state-file'
 import { adviseOnReplicas } from '../../output/members'
 import { ExitCode } from '../../process/exit-codes'
 import { type Io, say } from '../../process/io'
 import { StopRequest } from '../../process/signals'
 import { withClusterSettings } from '../../settings/node-settings'
 import { parseWholeNumber } from '../flags'
-import { configError } from '../secret'
-import { stateOf } from './bring-up'
+import { requireAcceptedSecret, stateOf } from './bring-up'
 import { changeMembers } from './change-members'
 import { whileLocked } from './directory'
-import { NODES_MAX, type PlanFlags, planCluster } from './plan'
+import { NODES_MAX, type PlanFlags } from './plan'
+import { type RunningPlan, runningPlan } from './running-plan'
 import { replicasRequest } from './sites'
+import { withdraw } from './withdraw'
 
 export interface AddFlags extends PlanFlags {
   readonly datacenter?: string
@@ -56,12 +49,17 @@ export async function add(countText: string | undefined, given: AddFlags, io: Io
   try {
     const { plan, started } = await whileLocked(flags.data, async () => {
       const running = await runningPlan(flags)
+      await requireAcceptedSecret(running, io)
       const ports = await freePortsAfter(running.plan, count, io)
       return startNodes(running, { ports, datacenter: flags.datacenter }, io, limits)
     })
     const addresses = started.map(addressOf)
     const requested = { add: addresses, ...replicas }
-    const epoch = await changeMembers(plan, () => requested, io, signal)
+    const epoch = await changeMembers(plan, () => requested, io, signal).catch(async (error) => {
+      if (error instanceof CassioError && error.code === 'CASSIO_REFUSED')
+        await withdraw(plan, started, io)
+      throw error
+    })
     say(
       io,
       `${addresses.join(', ')} ${started.length === 1 ? 'has its' : 'have their'} share of the data`,
@@ -84,24 +82,6 @@ export async function add(countText: string | undefined, given: AddFlags, io: Io
   } finally {
     stop.forget()
   }
-}
-
-export interface RunningPlan {
-  readonly plan: ClusterPlan
-  readonly state: ClusterState
-}
-
-/** Returns a running cluster's plan (its nodes and settings). @throws CassioError CASSIO_CONFIG */
-export async function runningPlan(flags: PlanFlags): Promise<RunningPlan> {
-  const state = readState(flags.data)
-  if (state === undefined || !state.nodes.some(isNodeRunning)) {
-    const advice = `start it first: cassio cluster start --detach --data ${shellWord(flags.data)}`
-    throw configError(`no cluster runs in ${flags.data}`, advice)
-  }
-  const listed = state.nodes.map(({ port }) => port)
-  const plan = planCluster(flags, state, await findFoundings(flags.data, listed))
-  if (plan.known !== undefined) return { plan, state }
-  throw new CassioError('CASSIO_UNAVAILABLE', `the cluster in ${flags.data} has not formed yet`)
 }
 
 interface NewNodes {

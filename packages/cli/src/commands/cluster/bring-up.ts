@@ -28,6 +28,7 @@ import { openClient } from '../connect'
 import { configError } from '../secret'
 import { connectSettings } from './connect-settings'
 import { type PlanFlags, planCluster } from './plan'
+import type { RunningPlan } from './running-plan'
 import { writeTlsFiles } from './tls-files'
 
 export interface BringUpFlags extends PlanFlags {
@@ -55,7 +56,10 @@ export async function bringUp(
   const plan = withSecretForTls(await planForSystem(flags, earlier, foundings, io), io)
   if (earlier !== undefined && running.length > 0) {
     requireSameCluster(plan, earlier, running.length)
-    if ((plan.secretFile ?? null) !== earlier.secretFile) await requireAcceptedSecret(plan, io)
+    const hasOtherFile = (plan.secretFile ?? null) !== earlier.secretFile
+    if (hasOtherFile || running.length < plan.ports.length) {
+      await requireAcceptedSecret({ plan, state: earlier }, io)
+    }
   }
   const founding = foundings.find(({ ports }) => ports.join() === plan.ports.join())
   const lostPorts = founding?.lostPorts ?? []
@@ -185,13 +189,22 @@ function requireSameCluster(plan: ClusterPlan, earlier: ClusterState, running: n
   )
 }
 
-/** Refuses a secret file that the running nodes do not accept, since later commands would use it. */
-async function requireAcceptedSecret(plan: ClusterPlan, io: Io): Promise<void> {
-  const { client, connected } = openClient(connectSettings(plan, io))
+/** Refuses a secret that the running nodes do not accept: new nodes and commands would use it. */
+export async function requireAcceptedSecret({ plan, state }: RunningPlan, io: Io): Promise<void> {
+  // With a dead node among the contact points, the error would be one of the connection.
+  const ports = state.nodes.filter(isNodeRunning).map(({ port }) => port)
+  if (ports.length === 0) return
+  const { client, connected } = openClient(connectSettings({ ...plan, ports }, io))
   try {
     await connected
   } catch (error) {
     if (!(error instanceof CassioError) || error.code !== 'CASSIO_UNAUTHORIZED') return
+    if (plan.secretFile === undefined) {
+      throw configError(
+        `the nodes that run in ${plan.directory} have a secret that this command lacks`,
+        'set CASSIO_SECRET as it was when they were started',
+      )
+    }
     throw configError(
       `the nodes that run in ${plan.directory} do not have the secret in ${plan.secretFile}`,
       `stop them with: cassio cluster stop --data ${shellWord(plan.directory)}`,

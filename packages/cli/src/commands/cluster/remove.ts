@@ -16,10 +16,10 @@ import { ExitCode } from '../../process/exit-codes'
 import { type Io, say } from '../../process/io'
 import { StopRequest } from '../../process/signals'
 import { configError } from '../secret'
-import { runningPlan } from './add'
 import { changeMembers } from './change-members'
 import { whileLocked } from './directory'
 import type { PlanFlags } from './plan'
+import { runningPlan } from './running-plan'
 import { replicasRequest } from './sites'
 
 export interface RemoveFlags extends PlanFlags {

@@ -9,20 +9,19 @@ import type { ClusterPlan } from '../../local-cluster/node-arguments'
 import { addressOf } from '../../local-cluster/ports'
 import { type ClusterState, readState } from '../../local-cluster/state-file'
 import { isNodeRunning, stopProcesses } from '../../local-cluster/stop-processes'
-import { askStatus } from '../../members/ask-status'
 import { toCassioError } from '../../output/error'
 import { ExitCode } from '../../process/exit-codes'
 import { type Io, say } from '../../process/io'
 import { StopRequest } from '../../process/signals'
 import { withClusterSettings } from '../../settings/node-settings'
-import { openClient } from '../connect'
 import { parseWholeNumber } from '../flags'
-import { freePortsAfter, runningPlan, startNodes } from './add'
-import { changeMembers, NEVER_ABORTED } from './change-members'
-import { connectSettings } from './connect-settings'
+import { freePortsAfter, startNodes } from './add'
+import { changeMembers } from './change-members'
 import { whileLocked } from './directory'
 import type { PlanFlags } from './plan'
 import { forgetOnceLeft, portNamed, warnIfDriversLost } from './remove'
+import { runningPlan } from './running-plan'
+import { askMembers, withdraw } from './withdraw'
 
 export interface ReplaceFlags extends PlanFlags {
   readonly acceptLoss?: boolean
@@ -93,25 +92,11 @@ export async function replace(name: string, given: ReplaceFlags, io: Io): Promis
     // If the change may have begun, the new node may be needed. The error says how to find out.
     const { applied, code } = toCassioError(error)
     if (applied === 'unknown' && code !== 'CASSIO_ABORTED') throw error
-    if (spare !== undefined) await withdraw(spare.plan, spare.port, io)
+    if (spare !== undefined) await withdraw(spare.plan, [spare.port], io)
     if (signal.aborted) return stop.exitCode(ExitCode.error)
     throw error
   } finally {
     stop.forget()
-  }
-}
-
-async function askMembers(
-  plan: ClusterPlan,
-  io: Io,
-  signal: AbortSignal,
-): Promise<readonly MemberStatus[]> {
-  const { client, connected } = openClient(connectSettings(plan, io))
-  try {
-    await connected
-    return (await askStatus(client, { signal })).members
-  } finally {
-    await client.disconnect()
   }
 }
 
@@ -158,21 +143,4 @@ async function stopIfHung(state: ClusterState | undefined, port: number, io: Io)
   await stopProcesses([node.process!], () => {
     say(io, `killing ${addressOf(port)}, which does not stop`)
   })
-}
-
-/** Removes the new node if it has joined, but has no share. If that fails, it says what to type. */
-async function withdraw(plan: ClusterPlan, port: number, io: Io): Promise<void> {
-  const address = addressOf(port)
-  try {
-    const members = await askMembers(plan, io, NEVER_ABORTED)
-    const spare = members.find((each) => each.address === address && each.role === 'joined')
-    if (spare === undefined) return
-    await changeMembers(plan, () => ({ drain: [spare.id] }), io, NEVER_ABORTED)
-    await forgetOnceLeft(plan.directory, [port], [port])
-    say(io, `the new node ${address} was removed again; nothing has changed`)
-  } catch (error) {
-    const command = `cassio cluster remove ${address} --data ${shellWord(plan.directory)}`
-    const { message } = toCassioError(error)
-    say(io, `warning: the new node ${address} may remain (${message}); remove it with: ${command}`)
-  }
 }
