@@ -121,7 +121,8 @@ describe('resp session', () => {
     await withCluster({ nodes: 1, seed: 14 }, async (cluster) => {
       const client = await RespClient.dial(cluster)
       await cluster.run(client.ask('PING'))
-      cluster.machine(0).disk.faults.slowFactor = 10_000
+      // Slow enough to block the write, but for much less than its timeout.
+      cluster.machine(0).disk.faults.slowFactor = 500
       client.write(Buffer.concat([encodeRequest(['SET', 'a', 1]), encodeRequest(['GET', 'a'])]))
       await cluster.advance(10)
       const more = encodeRequest(['SET', 'b', Buffer.alloc(10_000)])

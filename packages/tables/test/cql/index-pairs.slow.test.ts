@@ -266,7 +266,8 @@ test.each(['DROP INDEX by_s', ...deepOnly('TRUNCATE u', 'a larger disk')])(
       await session.run('CREATE TABLE u (k int PRIMARY KEY, s set<text>)')
       for (const row of sets.entries()) await session.run('INSERT INTO u (k, s) VALUES (?, ?)', row)
       await storeOf(cluster, 0).compact()
-      disk.faults.quotaBytes = disk.usedBytes + 11 * MIB
+      // A disk stays full until 10 MiB are free, and the node's other files grow by one.
+      disk.faults.quotaBytes = disk.usedBytes + 11.5 * MIB
       await session.run('CREATE INDEX by_s ON u (s)')
       await until(cluster, async () => JSON.stringify(await statusOf(cluster)).includes('be built'))
       await rows.check()
