@@ -54,8 +54,11 @@ test('http: more values arrive than a slow disk stores within the timeout: all a
   withCluster(small, async (cluster) => {
     const puts = []
     for (let key = 0; key < 40; key += 1) puts.push(await put(cluster, key))
-    Object.assign(cluster.machine(0).disk.faults, { slowFactor: 1_000, stallProbability: 0 })
+    // Latencies are random. On a slower disk, a single sync could outlast a write's timeout.
+    Object.assign(cluster.machine(0).disk.faults, { slowFactor: 600, stallProbability: 0 })
     for (const { send } of puts) send()
-    await cluster.advance(40_000)
+    await cluster.advance(5_000)
+    expect(puts.map(({ status }) => status())).toContain(undefined)
+    await cluster.advance(35_000)
     expect(puts.map(({ status }) => status())).toEqual(puts.map(() => 204))
   }))
