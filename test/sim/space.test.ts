@@ -43,11 +43,13 @@ const playFullDisk: Workload = (seed) => {
     const lasting = fates.flatMap((fate, group) => (fate === 'lasts' ? keysOf(group) : []))
     const found = (await store.getMany(lasting)).filter((value) => value !== undefined)
     const keptBytes = usedBytes()
+    const { diskFull } = store.stats()
     await store.close()
     const scene = `${fates.join(', ')}; values of ${valueBytes} bytes; compacted: ${isCompacted}`
     if (found.length < lasting.length) return `acknowledged-write-lost: ${scene}`
-    // Keys, indexes and tombstones take some of this margin. A group that was kept would exceed it.
-    const isFreed = keptBytes < lasting.length * valueBytes + GROUP_BYTES
+    // Once the disk is no longer full, a table stays until half of it has expired.
+    const marginBytes = diskFull ? GROUP_BYTES / 2 : GROUP_BYTES
+    const isFreed = keptBytes < lasting.length * valueBytes + marginBytes
     return isFreed ? undefined : `space-kept: ${keptBytes} of ${fullBytes} bytes: ${scene}`
   })
 }
