@@ -10,7 +10,7 @@ const KEYS = Array.from({ length: 30 }, (_, i) => `k${i}`)
 
 /**
  * Members take each other's addresses, as pods do. Afterwards the founders must serve their data,
- * and both their ids and their addresses must mean them, whoever had an address in between.
+ * and commands must find each founder by its id and by its present address.
  */
 export const playAddresses: Workload = (seed) => {
   const pick = picker(seed, 'addresses')

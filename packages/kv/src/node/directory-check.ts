@@ -192,7 +192,7 @@ export class DirectoryCheck {
     return (await this.ports.disk.list(this.directory)).includes(ACCEPT_FILE)
   }
 
-  /** An acceptance that stayed in the directory would cover a later loss, which nobody has seen. */
+  /** Removes `accept-damage`. Otherwise it would also accept a later loss without an operator. */
   async endAcceptance(): Promise<void> {
     await removeIfThere(this.ports.disk, `${this.directory}/${ACCEPT_FILE}`)
     await syncDirectory(this.ports.disk, this.directory)

@@ -94,7 +94,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
   /** Since when each peer has refused this node at every attempt, because of an earlier start. */
   private readonly copySinceMs = new WeakMap<PeerLink, number>()
   private lonelyBeats = 0
-  /** For how many heartbeats this node has been lonely, or linked to at most half the members. */
+  /** For how many heartbeats this node has had no peer, or links to at most half the members. */
   private minorityBeats = 0
   private isDialling = false
   private closed = false
