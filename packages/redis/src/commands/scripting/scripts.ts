@@ -26,7 +26,7 @@ const SUBCOMMANDS: Subcommands = {
     run: ({ gateway }, [source]) => {
       const wrong = gateway.scriptRunner.check(source!)
       if (wrong !== undefined) throw wrong
-      return gateway.scripts.add(source!)
+      return gateway.scripts.add(source!, 'load')
     },
   },
   exists: {
@@ -77,7 +77,9 @@ export function scriptCommands(find: Find): readonly CommandSpec[] {
       // In MULTI, load the script now: SCRIPT LOAD runs after the commit, too late for EVALSHA.
       whenQueued: ({ gateway }, [name, source, ...more]) => {
         const isLoad = nameOf(name!) === 'load' && source !== undefined && more.length === 0
-        if (isLoad && gateway.scriptRunner.check(source) === undefined) gateway.scripts.add(source)
+        if (isLoad && gateway.scriptRunner.check(source) === undefined) {
+          gateway.scripts.add(source, 'load')
+        }
         return undefined
       },
     },
@@ -89,7 +91,7 @@ type FindSource = (caller: Caller, given: Buffer) => Pick<Script, 'source' | 'sh
 
 const fromSource: FindSource = ({ gateway }, source) => ({
   source,
-  sha1: gateway.scripts.add(source),
+  sha1: gateway.scripts.add(source, 'eval'),
 })
 
 const fromCache: FindSource = ({ gateway }, name) => {
