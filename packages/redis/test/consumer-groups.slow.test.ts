@@ -106,6 +106,29 @@ describe('resp: consumer groups', () => {
     })
   })
 
+  test('resp: an entry is not idle yet when a command that had to wait delivers it', async () => {
+    await withCluster({ nodes: 3, seed: 1 }, async (cluster) => {
+      const client = await RespClient.dial(cluster)
+      const ask = (request: string) => client.ask(...request.split(' '))
+      for (const request of ['XGROUP CREATE s g 0 MKSTREAM', 'XADD s 1 job a']) {
+        await cluster.run(ask(request))
+      }
+      for (const request of [
+        'XREADGROUP GROUP g ann STREAMS s >',
+        'XCLAIM s g bob 0 1',
+        'XAUTOCLAIM s g ann 0 1',
+      ]) {
+        await cluster.advance(3_000)
+        for (const node of [1, 2]) cluster.pause(node)
+        const delivered = ask(request)
+        await cluster.advance(1_300)
+        for (const node of [1, 2]) cluster.resume(node)
+        expect(JSON.stringify(await cluster.run(delivered))).toContain('1-0')
+        await expectAnswers(cluster, client, [['XCLAIM s g eve 1000 1', []]])
+      }
+    })
+  })
+
   // It would refuse the whole stream, and serve its other clients no longer.
   test('resp: a node of an earlier version is in the cluster: no group is made', async () => {
     const { welcome } = Node.prototype

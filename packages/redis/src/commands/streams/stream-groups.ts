@@ -34,6 +34,7 @@ import {
   wordOf,
 } from '../../arguments/stream-arguments'
 import type { CommandSpec, KeyPlan } from '../../command'
+import { timedAtRun } from '../../key-command'
 import { NO_ARRAY, OK, type Reply, ReplyError, same } from '../../protocol/reply'
 import { type KeySubcommand, keyFamily } from '../common/key-family'
 import { changingStream, readingStream, streamCommand } from './stream-operations'
@@ -184,7 +185,7 @@ export const STREAM_GROUP_COMMANDS: readonly CommandSpec[] = [
     ],
     {
       summary: 'Transfers pending entries to another consumer.',
-      plan: ([name, consumer, idle, ...rest], { wallMs }, key) =>
+      plan: timedAtRun(([name, consumer, idle, ...rest], { wallMs }, key) =>
         changingStream((present) => {
           const group = findGroup(present, name!)
           if (group === undefined) throw noGroup(key, name!)
@@ -192,6 +193,7 @@ export const STREAM_GROUP_COMMANDS: readonly CommandSpec[] = [
           const { next, reply } = group.claim(consumer!, ids, how, wallMs)
           return { next, reply: claimed(reply, how) }
         }, same),
+      ),
     },
   ),
   command(
@@ -202,7 +204,7 @@ export const STREAM_GROUP_COMMANDS: readonly CommandSpec[] = [
     [GROUP, CONSUMER, argument('min-idle-time'), argument('start'), COUNT, JUST_ID],
     {
       summary: 'Transfers entries that have been pending for a long time to another consumer.',
-      plan: ([name, consumer, idle, start, ...options], { wallMs }, key) => {
+      plan: timedAtRun(([name, consumer, idle, start, ...options], { wallMs }, key) => {
         const minIdleMs = parseIdle(idle!, 'XAUTOCLAIM')
         const from = parseBound(start!, true)
         const { count, isJustId } = parseAutoClaim(options)
@@ -217,7 +219,7 @@ export const STREAM_GROUP_COMMANDS: readonly CommandSpec[] = [
             deleted.map(formatId),
           ],
         )
-      },
+      }),
     },
   ),
 ]

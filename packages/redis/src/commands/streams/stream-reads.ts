@@ -42,6 +42,7 @@ import {
   ReplyError,
   type RespVersion,
 } from '../../protocol/reply'
+import type { PlanContext } from '../../resp-gateway'
 import type { RespSession } from '../../resp-session'
 import type { Demand, KeyWaiter } from '../../watching/key-waiters'
 import { seemsToHold, waitUntil } from '../blocking/wait-until'
@@ -266,7 +267,7 @@ function deliver(
     })
   }
   const key = keys[0]!
-  const operation = readGroupOperation(request, key, ids[0]!, attempt, planContext.wallMs)
+  const operation = readGroupOperation(request, key, ids[0]!, attempt, planContext.clock)
   const runUnlessGone: KeyOperation<Reply> = (found) => {
     if (isGone()) return { reply: NO_ARRAY }
     const { reply, ...effect } = operation(found)
@@ -300,9 +301,9 @@ function deliverOperation(
   request: GroupRequest,
   attempt: number,
 ): MultiKeyOperation {
-  const { wallMs } = gateway.planContext
+  const { clock } = gateway.planContext
   const operations = request.keys.map((key, i) =>
-    readGroupOperation(request, key, request.ids[i]!, attempt, wallMs),
+    readGroupOperation(request, key, request.ids[i]!, attempt, clock),
   )
   return (at) => {
     const found = operations.flatMap((operation, i): Found[] => {
@@ -320,7 +321,7 @@ function readGroupOperation(
   key: Buffer,
   idText: Buffer,
   attempt: number,
-  wallMs: number,
+  clock: PlanContext['clock'],
 ): KeyOperation<Reply> {
   const countMax = attempt === 0 ? count : (count ?? COUNT_AFTER_WAITING)
   const operation = changingStream(
@@ -330,6 +331,8 @@ function readGroupOperation(
       if (found === undefined)
         throw attempt === 0 ? noGroup(key, group, IN_XREADGROUP) : lostGroup()
       if (is(idText, '$')) throw refusal(NO_DOLLAR)
+      // An entry's idle time begins now, however long the command has waited for its turn.
+      const wallMs = clock.wallMs()
       if (is(idText, '>')) return found.readNew(consumer, countMax, !noAck, wallMs)
       return found.readAgain(consumer, parseIdArgument(idText), countMax, wallMs)
     },
