@@ -188,7 +188,7 @@ export class StreamGroup {
     const { stream, group } = this
     const { lastId = ID_MIN, isForced = false } = how
     const pending = group.pendingOf(ids)
-    const stored = stream.entriesOf(ids)
+    const stored = stream.entriesOf(ids, how.isJustId)
     const entries: StreamEntry[] = []
     const gone: StreamId[] = []
     // An id may be given twice. It is then claimed twice.
@@ -227,8 +227,10 @@ export class StreamGroup {
     let i = 0
     for (; i < end && entries.length + deleted.length < count; i += 1) {
       // Read the entries `count` at a time, because usually the first `count` are enough.
-      if (i % count === 0)
-        stored = stream.entriesOf(pending.slice(i, i + count).map(({ id }) => id))
+      if (i % count === 0) {
+        const ids = pending.slice(i, i + count).map(({ id }) => id)
+        stored = stream.entriesOf(ids, how.isJustId)
+      }
       const [found, entry] = [pending[i]!, stored[i % count]]
       if (entry === undefined) deleted.push(found.id)
       else if (idleMs(found, nowMs) >= how.minIdleMs) {

@@ -22,7 +22,7 @@ export interface Stream {
    * @param convert Must be pure. Its function name must be unique: results are cached under it.
    */
   range<Item>(range: EntryRange, convert: (entry: StreamEntry) => Item): readonly Item[]
-  entriesOf(ids: readonly StreamId[]): readonly (StreamEntry | undefined)[]
+  entriesOf(ids: readonly StreamId[], isJustId?: boolean): readonly (StreamEntry | undefined)[]
   countBelow(id: StreamId): number
   /**
    * Returns how many of the oldest entries to remove so that the value stays within `bytesMax`.

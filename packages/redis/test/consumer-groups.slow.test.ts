@@ -129,6 +129,19 @@ describe('resp: consumer groups', () => {
     })
   })
 
+  test('resp: JUSTID claims entries whose fields would not fit into one reply', async () => {
+    await withCluster({ nodes: 1, seed: 1 }, async (cluster) => {
+      const client = await RespClient.dial(cluster)
+      const ids = Array.from({ length: 17 }, (_, i) => `${i + 1}-0`)
+      for (const id of ids) await cluster.run(client.ask('XADD', 's', id, 'f', Buffer.alloc(1e6)))
+      await expectAnswers(cluster, client, [
+        ['XGROUP CREATE s g $', 'OK'],
+        [`XCLAIM s g ann 0 ${ids.join(' ')} FORCE JUSTID`, ids],
+        ['XAUTOCLAIM s g bob 0 0 JUSTID', ['0-0', ids, []]],
+      ])
+    })
+  })
+
   // It would refuse the whole stream, and serve its other clients no longer.
   test('resp: a node of an earlier version is in the cluster: no group is made', async () => {
     const { welcome } = Node.prototype

@@ -67,10 +67,12 @@ export class LargeStream implements Stream {
     return this.collection.scan(inputs, () => this.collect(lower, upper, range, convert))
   }
 
-  entriesOf(ids: readonly StreamId[]): readonly (StreamEntry | undefined)[] {
+  /** @param isJustId Leaves out the fields, so that they do not count towards the reply's limit. */
+  entriesOf(ids: readonly StreamId[], isJustId = false): readonly (StreamEntry | undefined)[] {
     if (ids.length === 0) return []
     const names = ids.map((id) => this.entries.nameOf(id))
-    return this.collection.scan(['stream entries', Buffer.concat(names)], () => this.find(names))
+    const inputs = [isJustId ? 'stream ids' : 'stream entries', Buffer.concat(names)]
+    return this.collection.scan(inputs, () => this.find(names, isJustId))
   }
 
   countBelow(id: StreamId): number {
@@ -198,7 +200,7 @@ export class LargeStream implements Stream {
     return found
   }
 
-  private *find(names: readonly Buffer[]): Steps<(StreamEntry | undefined)[]> {
+  private *find(names: readonly Buffer[], isJustId: boolean): Steps<(StreamEntry | undefined)[]> {
     const { collection, entries } = this
     const limit = new ReadLimit('name fewer ids, or ask for a lower COUNT')
     const found: (StreamEntry | undefined)[] = names.map(() => undefined)
@@ -210,8 +212,8 @@ export class LargeStream implements Stream {
       const wanted = some.map((index) => names[index]!)
       for (const [i, value] of (yield* valuesOf(collection, wanted)).entries()) {
         if (value === undefined) continue
-        limit.take(entryBytes(value), REPLY_ITEMS)
-        found[some[i]!] = { id: idIn(wanted[i]!), fields: fieldsIn(value, 0) }
+        limit.take(isJustId ? 0 : entryBytes(value), REPLY_ITEMS)
+        found[some[i]!] = { id: idIn(wanted[i]!), fields: isJustId ? [] : fieldsIn(value, 0) }
       }
     }
     return found
