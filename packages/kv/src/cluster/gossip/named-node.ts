@@ -1,4 +1,4 @@
-import { ConsistencyLevel, machineOf } from '@cassiopeia/protocol'
+import { ConsistencyLevel, machineAddress, machineOf } from '@cassiopeia/protocol'
 import { type ClusterView, quorumOf } from '../topology/cluster-view'
 
 /** A node's claim to be named. The higher term wins, and of equal terms the lower seat. */
@@ -58,13 +58,16 @@ export interface NamedNodeFacts {
  * Lane 0 stands for its machine. Pure: heartbeats are the only clock.
  */
 export class NamedNode {
-  onSwitch: (from: number, to: number) => void = () => {}
+  /** Called when another address is named. The node may be the same, if it has moved. */
+  onSwitch: (from: string, to: string) => void = () => {}
   /** Called when this node can no longer serve, so that its clients should go elsewhere. */
   onCutOff: () => void = () => {}
   private isWanted = false
   private claim = NO_CLAIM
   /** The seat that was named last; -1 if none was. */
   private named = -1
+  /** The address that was named last. */
+  private address: string | undefined
   private readonly reports = new Map<number, { report: NamedReport; beat: number }>()
   private beats = 0
   /** For how many heartbeats in a row this node has been fit, unable to serve, or waiting. */
@@ -161,9 +164,12 @@ export class NamedNode {
     else if (this.unservedBeats === 0) {
       this.named = this.machines(view).find((each) => !this.findsDown(view, each)) ?? -1
     }
-    if (this.named === before) return
-    this.downBeats = 0
-    if (before >= 0 && this.named >= 0) this.onSwitch(before, this.named)
+    if (this.named !== before) this.downBeats = 0
+    const member = view.memberAt(this.named)
+    if (member === undefined) return
+    const from = this.address
+    this.address = machineAddress(member)
+    if (from !== undefined && from !== this.address) this.onSwitch(from, this.address)
   }
 
   /** Whether the present claim has ended. */

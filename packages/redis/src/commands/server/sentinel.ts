@@ -83,10 +83,10 @@ export function guideSentinelClients({ node, channels, sessions }: RespGateway):
   const publish = (channel: string, ...words: string[]) =>
     channels.publish(Buffer.from(channel), Buffer.from(words.join(' ')))
   node.namedNode.onSwitch = (from, to) => {
-    const old = addressOf(node.view, from)
+    const old = hostAndPort(from)
     // node-redis does not subscribe to +switch-master. It asks again after +sdown.
     publish('+sdown', 'master', MASTER_NAME, ...old)
-    publish('+switch-master', MASTER_NAME, ...old, ...addressOf(node.view, to))
+    publish('+switch-master', MASTER_NAME, ...old, ...hostAndPort(to))
   }
   // Most clients ask a Sentinel again only when their connection has ended.
   node.namedNode.onCutOff = () => {
@@ -150,6 +150,10 @@ function otherMachines({ node: { namedNode, view } }: RespGateway): number[] {
 /** The advertised host and port of a member's machine, or of a former member. */
 function addressOf(view: ClusterView, seat: number): [host: string, port: string] {
   const member = view.memberAt(seat)
-  const { host, port } = parseAddress(member ? machineAddress(member) : view.addressOf(seat))
+  return hostAndPort(member ? machineAddress(member) : view.addressOf(seat))
+}
+
+function hostAndPort(address: string): [host: string, port: string] {
+  const { host, port } = parseAddress(address)
   return [host, String(port)]
 }
