@@ -129,6 +129,36 @@ describe('sentinel', () => {
     })
   })
 
+  test('sentinel: the named node returns at once at another address: that is a switch', async () => {
+    await withCluster({ nodes: 3, seed: 1 }, async (cluster) => {
+      const [named, other] = (await settled(cluster)) as [number, number]
+      const subscriber = await subscribe(cluster, other)
+      const old = words(cluster, named)
+      cluster.kill(named)
+      cluster.readdress(named, 9555)
+      await cluster.run(cluster.restart(named))
+      await cluster.advance(FAILOVER_MS)
+      const message = `mymaster ${old} ${old.replace(/\d+$/, '9555')}`
+      expect(await subscriber.next()).toEqual(['message', '+switch-master', message])
+    })
+  })
+
+  test("sentinel: a node hangs: only subscriptions to other channels than Sentinel's wait", async () => {
+    await withCluster({ nodes: 3, seed: 1 }, async (cluster) => {
+      const { client } = await dial(cluster, 1)
+      const confirmed: string[] = []
+      cluster.pause(0)
+      for (const name of ['+switch-master', 'news']) {
+        void client.ask('SUBSCRIBE', name).then(() => confirmed.push(name))
+        await cluster.advance(100)
+      }
+      expect(confirmed).toEqual(['+switch-master'])
+      cluster.resume(0)
+      await cluster.advance(1_000)
+      expect(confirmed).toHaveLength(2)
+    })
+  })
+
   test('sentinel: one link of the named node is broken: the name stays', async () => {
     await withCluster({ nodes: 3, seed: 1 }, async (cluster) => {
       const [named, second, third] = await settled(cluster)

@@ -11,6 +11,7 @@ import {
   type Subscribers,
   type SubscriptionKind,
 } from '../pubsub/channels'
+import { isSentinelChannel } from '../pubsub/sentinel-channels'
 import type { RespGateway } from '../resp-gateway'
 import type { RespSession } from '../resp-session'
 import { runSubcommand, type Subcommands } from '../subcommands'
@@ -116,13 +117,15 @@ function subscribing(
       const { channels, keyspaceEvents, remoteSubscribers } = session.gateway
       // The client may have left during an EXEC. A subscription made now would never end.
       if (session.closed) return null
-      const isFirst = session.subscriptions === 0
+      const isFirst = !hearsOtherNodes(session)
       const had = session.subscribed?.[kind]
       const added = names.filter((each) => had?.has(each.toString('latin1')) !== true)
       const counts = channels.subscribe(session, kind, names)
       const replies = new MultipleReplies(names.map((each, i) => new Push([name, each, counts[i]])))
       // The reply waits until the subscriber can no longer miss a message or a key change.
       const announced = isFirst ? remoteSubscribers.announce(session) : undefined
+      // This node publishes Sentinel's messages itself, and they matter most while another hangs.
+      if (names.every(isSentinelChannel)) return replies
       const aboutKeys = names.filter((each) => channels.isAboutKeys(each.toString('latin1')))
       const isAboutKeys = aboutKeys.length > 0
       if (announced === undefined && !isAboutKeys) return replies
@@ -138,6 +141,14 @@ function subscribing(
       )
     },
   }
+}
+
+/** Whether a client has subscribed to more than Sentinel's channels. */
+function hearsOtherNodes({ subscribed }: RespSession): boolean {
+  for (const names of [subscribed?.channels, subscribed?.patterns]) {
+    for (const name of names ?? []) if (!isSentinelChannel(name)) return true
+  }
+  return false
 }
 
 function unsubscribing(

@@ -93,6 +93,17 @@ export class Channels {
     return this.byName.size === 0 && this.patterns.size === 0
   }
 
+  /** Whether a pattern such as `*` is subscribed to. */
+  get hasBroadPatterns(): boolean {
+    return this.aboutKeysIfAsked > this.aboutKeys
+  }
+
+  /** Calls `onUnwatched` if no subscription needs keyspace notifications any more. */
+  checkWatched(): void {
+    const left = this.areEventsAskedFor() ? this.aboutKeysIfAsked : this.aboutKeys
+    if (left === 0) this.onUnwatched()
+  }
+
   /** Whether a subscription to this channel or pattern needs keyspace notifications. */
   isAboutKeys(name: string): boolean {
     return isAboutKeys(name, this.areEventsAskedFor())
@@ -242,9 +253,7 @@ export class Channels {
       else this.patterns.delete(name)
       this.searchSteps -= pattern?.glob.searchSteps ?? 0
     }
-    if (!this.countAboutKeys(name, -1) || !this.isAboutKeys(name)) return
-    const left = this.areEventsAskedFor() ? this.aboutKeysIfAsked : this.aboutKeys
-    if (left === 0) this.onUnwatched()
+    if (this.countAboutKeys(name, -1) && this.isAboutKeys(name)) this.checkWatched()
   }
 
   /** Adjusts `aboutKeys` and `aboutKeysIfAsked`. Returns whether `name` is in either count. */

@@ -21,6 +21,7 @@ import {
   withoutKeyspace,
 } from '@cassiopeia/protocol'
 import { ChangeFollower } from './change-follower'
+import { isSentinelChannel } from './sentinel-channels'
 
 /** The prefix of all channels of keyspace notifications. */
 export const EVENT_CHANNELS = '__key'
@@ -56,6 +57,7 @@ export function eventChannelOf(name: Buffer): EventChannel | undefined {
  */
 export function isAboutKeys(name: string, isAskedFor = false): boolean {
   if (name.startsWith(EVENT_CHANNELS)) return true
+  if (isSentinelChannel(name)) return false
   const [beginning] = name.split(/[*?[\\]/, 1)
   return isAskedFor && beginning !== name && EVENT_CHANNELS.startsWith(beginning!)
 }

@@ -17,8 +17,7 @@ export function disconnectSubscribers(
   channels?: Pick<Channels, 'isAboutKeys'>,
 ): void {
   const why = new CassioError('CASSIO_UNAVAILABLE', 'messages may have been lost; subscribe again')
-  const isAffected = (name: string) =>
-    channels?.isAboutKeys(name) ?? !isSentinelChannel(Buffer.from(name, 'latin1'))
+  const isAffected = (name: string) => channels?.isAboutKeys(name) ?? !isSentinelChannel(name)
   for (const client of clients) {
     const { subscribed } = client
     if (subscribed === undefined) continue

@@ -13,6 +13,6 @@ const NAME_BYTES_MAX = Math.max(...[...NAMES].map(({ length }) => length))
  * Whether a channel or pattern belongs to Sentinel. Every user may subscribe to it. Only root may
  * publish there, because a message sends clients, with their passwords, to any address.
  */
-export function isSentinelChannel(name: Buffer): boolean {
+export function isSentinelChannel(name: Buffer | string): boolean {
   return name.length <= NAME_BYTES_MAX && NAMES.has(name.toString('latin1'))
 }

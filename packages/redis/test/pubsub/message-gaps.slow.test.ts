@@ -93,14 +93,29 @@ test('resp: keyspace notifications have a gap: only their subscribers are discon
     const listeners = [
       await subscribe(cluster, '__keyevent@0__:set'),
       await subscribe(cluster, 'a'),
+      await RespClient.dial(cluster, 1),
     ]
+    await cluster.run(listeners[2]!.ask('CONFIG', 'SET', 'notify-keyspace-events', 'KEA'))
+    await cluster.run(listeners[2]!.ask('PSUBSCRIBE', '[-+]sdown'))
     const { take } = Watcher.prototype
     jest.spyOn(Watcher.prototype, 'take').mockImplementationOnce(function (this: Watcher) {
       return { ...take.call(this), events: [{ type: 'gap', reason: 'planted' }] }
     })
     await cluster.run((await RespClient.dial(cluster, 0)).ask('SET', 'k', 'v'))
     await cluster.advance(1_000)
-    expect(listeners.map(({ closed }) => closed)).toEqual([true, false])
+    expect(listeners.map(({ closed }) => closed)).toEqual([true, false, false])
+  }))
+
+test('resp: notifications are turned on after PSUBSCRIBE *: the subscriber gets them', () =>
+  withCluster({ nodes: 1, seed: 1 }, async (cluster) => {
+    const [listener, writer] = [
+      await RespClient.dial(cluster, 0),
+      await RespClient.dial(cluster, 0),
+    ]
+    await cluster.run(listener.ask('PSUBSCRIBE', '*'))
+    await cluster.run(writer.ask('CONFIG', 'SET', 'notify-keyspace-events', 'EA'))
+    await cluster.run(writer.ask('SET', 'k', 'v'))
+    expect(await cluster.run(listener.next())).toEqual(['pmessage', '*', '__keyevent@0__:set', 'k'])
   }))
 
 test.each([

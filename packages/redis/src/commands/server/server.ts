@@ -3,6 +3,7 @@ import { argument, block, many, VALUE } from '../../arguments/command-arguments'
 import { Glob } from '../../arguments/glob'
 import type { CommandSpec } from '../../command'
 import { OK, type Reply } from '../../protocol/reply'
+import { disconnectSubscribers } from '../../pubsub/missed-messages'
 import type { RespSession } from '../../resp-session'
 import { runSubcommand, type Subcommands } from '../../subcommands'
 
@@ -38,8 +39,16 @@ const CONFIG: Subcommands = {
         if (wanted.has(name)) throw refusal('CONFIG SET failed - duplicate parameter')
         wanted.set(name, args[i + 1]!.toString('latin1'))
       }
-      session.gateway.settings.set(wanted, settingsOf(session))
-      return OK
+      const { settings, channels, keyspaceEvents, sessions } = session.gateway
+      const wereAskedFor = settings.areEventsAskedFor
+      settings.set(wanted, settingsOf(session))
+      channels.checkWatched()
+      if (wereAskedFor || !settings.areEventsAskedFor || !channels.hasBroadPatterns) return OK
+      // Those who have subscribed to a pattern such as `*` get notifications from now on.
+      return keyspaceEvents
+        .begin([Buffer.from('*')])
+        .catch(() => disconnectSubscribers(sessions, channels))
+        .then(() => OK)
     },
   },
 }
