@@ -2,7 +2,6 @@ import { type ClientKeyspace, PAGE_CELLS_MAX } from '@cassiopeia/kv'
 import { partitionOfKey } from '@cassiopeia/placement'
 import {
   CassioError,
-  type ConsistencyCode,
   cellKey,
   cellSize,
   consistencyName,
@@ -44,9 +43,9 @@ export async function scanKeys(
   from: number,
   count: number,
   start?: Buffer,
-  level: ConsistencyCode = session.level,
+  budget: ReplySizeLimit = new ReplySizeLimit(session),
 ): Promise<KeyRange> {
-  const { gateway, login } = session
+  const { gateway, login, level } = session
   const { node } = gateway
   const { view } = node
   const { partitionBits } = view.table
@@ -60,7 +59,6 @@ export async function scanKeys(
   const isOutside = prefix !== undefined && permissions.readableWithin(prefix).isEmpty
   if (isOutside && !permissions.readableWithin(keyspace.prefix).isEmpty)
     return { keys: [], next: 0 }
-  const budget = new ReplySizeLimit(session)
   const keys: Buffer[] = []
   let cursor: ScanCursor = { partition: first + from }
   // Ask for one extra key: a full page does not show whether its last partition is complete.
@@ -97,10 +95,12 @@ export async function forAllKeys(
   prefix: Buffer | undefined,
   visit: (key: Buffer) => void,
 ): Promise<void> {
+  const budget = new ReplySizeLimit(session)
   let from = 0
   do {
-    const { keys, next } = await scanKeys(session, keyspace, from, COUNT_MAX, prefix)
+    const { keys, next } = await scanKeys(session, keyspace, from, COUNT_MAX, prefix, budget)
     keys.forEach(visit)
+    budget.reuse()
     from = next
     if (session.closed) throw new CassioError('CASSIO_CLOSED', 'the client has disconnected')
   } while (from !== 0)

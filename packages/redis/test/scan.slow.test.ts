@@ -94,6 +94,17 @@ describe('resp scan', () => {
     })
   })
 
+  test('resp: DBSIZE and KEYS: the names of all keys need not fit into the memory for answers', async () => {
+    await withCluster({ nodes: 1, seed: 4, node: { answerBytesMax: 4 << 20 } }, async (cluster) => {
+      const client = await RespClient.dial(cluster)
+      const names = Array.from({ length: 30_000 }, (_, i) => String(i).padStart(100, '-'))
+      await cluster.run(client.ask('MSET', ...names.flatMap((name) => [name, 'v'])))
+      expect(await cluster.run(client.ask('DBSIZE'))).toBe(names.length)
+      expect(await cluster.run(client.ask('KEYS', '*-7'))).toEqual([names[7]])
+      expect(errorText(await cluster.run(client.ask('KEYS', '*')))).toMatch(/CASSIO_OVERLOADED/)
+    })
+  })
+
   test('resp: SCAN: an empty cluster, and arguments that make no sense', async () => {
     await withCluster({ ...options, seed: 3 }, async (cluster) => {
       const client = await RespClient.dial(cluster)
