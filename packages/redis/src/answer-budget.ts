@@ -1,5 +1,5 @@
 import { type OutputBudget, type OutputHolder, OutputShare } from '@cassiopeia/kv'
-import { cellKey, invariant } from '@cassiopeia/protocol'
+import { invariant } from '@cassiopeia/protocol'
 import type { ReplyOrder } from './protocol/reply-order'
 
 export interface AnswerBudgetOwner extends Omit<OutputHolder, 'trim'> {
@@ -11,7 +11,8 @@ export interface AnswerBudgetOwner extends Omit<OutputHolder, 'trim'> {
 
 /** A value that was found and must be read again, because there was no memory to keep it. */
 interface PostponedRead {
-  readonly key: Buffer
+  /** The key of a plain GET, or else a function that runs the command again. */
+  readonly what: Buffer | (() => void)
   readonly bytes: number
 }
 
@@ -65,22 +66,22 @@ export class AnswerBudget implements OutputHolder {
     return number === order.head ? share.admits(needed, outputBytes) : share.admitsEarly(needed)
   }
 
-  /** Remembers that the key of this cell must be read again to answer request `number`. */
-  postpone(number: number, cell: Buffer, at: number, bytes: number): void {
+  /** Remembers what must be read again to answer request `number`. */
+  postpone(number: number, what: PostponedRead['what'], bytes: number): void {
     invariant(!this.postponed.has(number), 'a request has one postponed read')
-    this.postponed.set(number, { key: Buffer.from(cellKey(cell, at)), bytes })
+    this.postponed.set(number, { what, bytes })
   }
 
   /**
-   * Returns the key to read again for the oldest request.
+   * Returns what to read again for the oldest request.
    * @returns undefined if there is none, or not enough memory.
    */
-  takePostponed(): Buffer | undefined {
+  takePostponed(): PostponedRead['what'] | undefined {
     const { head } = this.order
     const read = this.postponed.get(head)
     if (read === undefined || this.mustDrain || !this.admits(head, read.bytes)) return undefined
     this.postponed.delete(head)
-    return read.key
+    return read.what
   }
 
   /**

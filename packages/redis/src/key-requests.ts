@@ -133,7 +133,7 @@ export class KeyRequests {
   }
 
   /**
-   * Repeats the GETs that were postponed because there was no memory for their answers. They run in
+   * Repeats the reads that were postponed because there was no memory for their answers. They run in
    * request order, as long as the budget `answers` has memory.
    * @param keyspace The connection's keyspace. It may have been dropped while the reads waited.
    */
@@ -148,6 +148,10 @@ export class KeyRequests {
         keyspace.check()
       } catch (error) {
         this.requester.onFailed(head, error as CassioError)
+        continue
+      }
+      if (typeof key === 'function') {
+        key()
         continue
       }
       const hash = keyHash(key, 0, key.length)

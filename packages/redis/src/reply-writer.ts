@@ -2,6 +2,7 @@ import { type Connection, drainHighWaterBytes, nextTurn } from '@cassiopeia/env'
 import {
   CassioError,
   CELL_HEADER_BYTES,
+  cellKey,
   cellKeyLength,
   cellKind,
   cellSize,
@@ -130,7 +131,7 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
     const to = at + cellSize(cell, at)
     const from = at + CELL_HEADER_BYTES + cellKeyLength(cell, at)
     if (!this.answers.admits(number, to - from)) {
-      this.answers.postpone(number, cell, at, to - from)
+      this.answers.postpone(number, Buffer.from(cellKey(cell, at)), to - from)
       this.owner.requestFlush()
     } else if (isRendered(cellKind(cell, at))) {
       this.answerRendered(number, cellKind(cell, at), cell.subarray(from, to))
@@ -151,7 +152,8 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
     this.answerWith(number, nullReply(this.owner.version))
   }
 
-  answer(number: number, reply: Reply): void {
+  /** @param readAgain If given, a large answer may be dropped, and this is called at its turn. */
+  answer(number: number, reply: Reply, readAgain?: () => void): void {
     // Some clients repeat a whole pipeline if one request fails with an error such as TRYAGAIN. So
     // such an error is replaced if more requests follow.
     const isOneOfMany = reply instanceof ReplyError && this.isFollowed(number)
@@ -164,20 +166,25 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
     } catch (error) {
       bytes = this.encode(encodingFailure(error))
     }
-    this.answerWith(number, bytes)
+    if (readAgain === undefined || this.hasRoomFor(number, bytes.length)) {
+      this.answerWith(number, bytes)
+      return
+    }
+    this.answers.postpone(number, readAgain, bytes.length)
+    this.owner.requestFlush()
   }
 
   /** Like `answer`, but encodes a long reply over several turns. Do not modify `reply`. */
-  answerInTurns(number: number, reply: Reply): void {
+  answerInTurns(number: number, reply: Reply, readAgain?: () => void): void {
     if (!isLong(reply)) {
-      this.answer(number, reply)
+      this.answer(number, reply, readAgain)
       return
     }
     const { version } = this.owner
     void this.gateway.keyService.values
       .hold(() => this.encodeInTurns(reply, version))
       .catch(encodingFailure)
-      .then((encoded) => this.answer(number, encoded))
+      .then((encoded) => this.answer(number, encoded, readAgain))
   }
 
   /** @throws CassioError if the reply is too large, or if the budget has no room for it now. */
@@ -292,6 +299,13 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
 
   private get replyBytesMax(): number {
     return Math.max(this.gateway.node.settings.outputBytesMax, REPLY_BYTES_MAX)
+  }
+
+  /** Reading twice is costly, so answers are kept until a quarter of the limit is waiting. */
+  private hasRoomFor(number: number, bytes: number): boolean {
+    const waiting = this.outputBytes + this.order.bytes
+    const isFarFromLimit = waiting <= this.gateway.node.settings.outputBytesMax / 4
+    return bytes <= SMALL_BYTES || isFarFromLimit || this.answers.admits(number, bytes)
   }
 
   private async encodeInTurns(reply: Reply, version: RespVersion): Promise<Reply> {

@@ -230,8 +230,10 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
           : found.run(session, args)
       if (reply instanceof Promise) {
         if (this.auth.checkBlocked !== undefined) this.auth.endCheckWith(reply)
+        const isRead = hash >= 0 && spec?.plan !== undefined && spec.flags.includes('readonly')
+        const readAgain = isRead ? () => this.readAgain(number, found, args) : undefined
         reply.then(
-          (value) => writer.answerInTurns(number, value),
+          (value) => writer.answerInTurns(number, value, readAgain),
           (error: Error) => this.fail(number, found, error),
         )
       } else writer.answer(number, reply)
@@ -240,6 +242,14 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
       this.fail(number, found, error as Error)
     }
     return true
+  }
+
+  /** Repeats a read whose answer was dropped. Later requests for its key are still waiting. */
+  private readAgain(number: number, command: Command, args: Buffer[]): void {
+    new Promise<Reply>((resolve) => resolve(command.run(this.session, args))).then(
+      (value) => this.writer.answerInTurns(number, value),
+      (error: Error) => this.fail(number, command, error),
+    )
   }
 
   private fail(number: number, { spec }: Command, error: Error): void {

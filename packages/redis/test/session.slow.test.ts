@@ -286,6 +286,23 @@ describe('resp session', () => {
     })
   })
 
+  test('resp: a pipeline reads more hashes than may wait unread: all are answered, before later writes', async () => {
+    const node = { outputPauseBytes: 100_000, outputBytesMax: 2_000_000 }
+    await withCluster({ nodes: 3, seed: 6, node }, async (cluster) => {
+      const client = await RespClient.dial(cluster)
+      const names = Array.from({ length: 40 }, (_, i) => `h${i}`)
+      const textOf = (name: string) => name.padEnd(100_000)
+      for (const name of names) await cluster.run(client.ask('HSET', name, 'f', textOf(name)))
+      client.pause()
+      const reads = names.map((name) => client.ask('HGETALL', name))
+      const writes = names.map((name) => client.ask('HSET', name, 'f', 'new'))
+      await cluster.advance(2_000)
+      client.resume()
+      expect(await cluster.run(Promise.all(writes))).toEqual(names.map(() => 0))
+      expect(await Promise.all(reads)).toEqual(names.map((name) => ['f', textOf(name)]))
+    })
+  })
+
   test('resp: an answer of many values that is too large: refused as a whole', async () => {
     const node = { outputBytesMax: 2_000_000 }
     await withCluster({ nodes: 1, seed: 7, node }, async (cluster) => {
