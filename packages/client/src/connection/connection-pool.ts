@@ -23,6 +23,8 @@ import { stampFloor } from './stamp-floor'
 import { WakeDetector } from './wake-detector'
 
 const PING_EVERY_MS = 1_000
+/** A cluster cannot be stopped, restored and started again within this time. */
+const RESTORE_MS_MIN = 3_000
 
 export interface PoolSettings extends ConnectionSettings, CredentialOptions {
   readonly contactPoints: readonly string[]
@@ -38,6 +40,8 @@ export interface PoolOwner
   > {
   /** No node of the old cluster is left: the cluster was founded anew at the same addresses. */
   onClusterGone(): void
+  /** A node answers after all were out of reach. They may have been restored from old copies. */
+  onClusterBack(): void
   /** A node has completed its handshake, and can take requests. */
   onNodeReady(welcome: Welcome): void
   /** A connection was lost. `lost` are the requests without an answer. */
@@ -367,9 +371,14 @@ export class ConnectionPool implements ConnectionOwner {
     node.isRefusing = false
     node.hybrid = connection.hybrid
     node.clock = connection
+    const isBack = !this.ready.some(
+      ({ connection: other }) =>
+        other?.awaitsReading === false && connection.receivedMs - other.receivedMs < RESTORE_MS_MIN,
+    )
     this.connected = [...this.connected, node]
     this.regroup()
     node.hasServed = this.ready.includes(node)
+    if (isBack) this.owner.onClusterBack()
     this.owner.onNodeReady(welcome)
     this.onEvent?.('nodeConnected', this.eventOf(node, connection))
   }

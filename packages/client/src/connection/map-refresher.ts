@@ -86,14 +86,15 @@ export class MapRefresher {
 
   /** Fetches the map in the background, unless this is already happening. */
   refresh(): void {
-    if (this.isRefreshing || this.isClosed) return
+    // After `close`, calls in flight may still wait for the keyspaces to be compared.
+    if (this.isRefreshing || (this.isClosed && !this.dispatcher.doubtsKeyspaces)) return
     this.isRefreshing = true
     this.retry?.cancel()
     const done = (): void => {
       this.isRefreshing = false
       // Retry only if there is no map: requests then wait, and nothing else would trigger a
       // refresh. With an old map requests continue, and the next CASSIO_STALE_MAP triggers one.
-      if (this.knownView === undefined) this.refreshLater()
+      if (this.knownView === undefined || this.dispatcher.doubtsKeyspaces) this.refreshLater()
     }
     this.fetch(REFRESH_TIMEOUT_MS, undefined).then(done, done)
   }
@@ -150,7 +151,7 @@ export class MapRefresher {
     wantsLatest = false,
   ): Promise<void> {
     const { datacenters } = this
-    const known = this.knownView?.epoch
+    const known = this.dispatcher.doubtsKeyspaces ? undefined : this.knownView?.epoch
     const params: MapParams = {
       knowsDatacenters: true,
       ...(known !== undefined && { epoch: known }),
@@ -172,7 +173,9 @@ export class MapRefresher {
     if (current === undefined) view.checkDatacenters(datacenters)
     const isOurs = current === undefined || view.map.clusterId === current.map.clusterId
     const isWanted = isOurs ? view.epoch > (current?.epoch ?? 0) : this.knownView === undefined
-    if (isWanted) this.dispatcher.install(view)
+    if (this.dispatcher.doubtsKeyspaces && (isOurs || isWanted)) {
+      this.dispatcher.compareKeyspaces(view, isWanted)
+    } else if (isWanted) this.dispatcher.install(view)
   }
 }
 

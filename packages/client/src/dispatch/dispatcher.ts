@@ -4,7 +4,9 @@ import {
   formatDuration,
   invariant,
   isStaleEdit,
+  keyspaceById,
   MessageType,
+  noKeyspaceError,
   REQUEST_TRACES_MAX,
   type SerialAnswer,
   type Welcome,
@@ -134,6 +136,11 @@ export class Dispatcher implements PoolOwner, OrderOwner {
   readonly pool: ConnectionPool
   /** Set by every call. `MapRefresher` resets it to see whether the client is in use. */
   isUsed = false
+  /**
+   * Whether the ids in the map must be compared with a node's before they are sent. A cluster that
+   * was restored from old copies has forgotten its later keyspaces, and gives their ids out again.
+   */
+  doubtsKeyspaces = false
   private readonly routes: RouteTable
   private readonly alarm: Alarm<Operation>
   private readonly flusher: TurnFlusher
@@ -215,6 +222,27 @@ export class Dispatcher implements PoolOwner, OrderOwner {
     this.pool.setMap(view.map, this.datacenters)
     this.routes.install(view)
     this.resume('map')
+  }
+
+  /** Ends `doubtsKeyspaces`. A node's map that lacks a keyspace is installed even if it is older. */
+  compareKeyspaces(theirs: ClusterView, isNewer: boolean): void {
+    const lost = (this.view?.map.keyspaces ?? []).filter(
+      ({ name, id, isDropped }) => !isDropped && theirs.keyspace(name)?.id !== id,
+    )
+    const reused = lost.find(
+      ({ id, name }) => (keyspaceById(theirs.map, id)?.name ?? name) !== name,
+    )
+    if (reused !== undefined) {
+      // A request without a binding cannot look its keyspaces up again.
+      const error = noKeyspaceError(theirs.map, JSON.stringify(reused.name))
+      for (const each of [...this.waiting]) {
+        if (each.isDone || each.binding !== undefined || !each.namesKeyspace) continue
+        this.fail(each, each.failureFrom(error))
+      }
+    }
+    this.doubtsKeyspaces = false
+    if (isNewer || lost.length > 0) this.install(theirs)
+    else this.resume('map')
   }
 
   /** Called when the map in use has turned out to be the latest. */
@@ -343,6 +371,12 @@ export class Dispatcher implements PoolOwner, OrderOwner {
 
   onClusterGone(): void {
     this.routes.install(undefined)
+    this.onMapWanted()
+  }
+
+  onClusterBack(): void {
+    if (!this.view?.map.keyspaces?.length) return
+    this.doubtsKeyspaces = true
     this.onMapWanted()
   }
 
@@ -535,7 +569,8 @@ export class Dispatcher implements PoolOwner, OrderOwner {
       return
     }
     this.stopWaiting(operation)
-    if (this.view === undefined && operation.needsMap) {
+    const hasDoubtfulId = this.doubtsKeyspaces && operation.namesKeyspace
+    if (hasDoubtfulId || (this.view === undefined && operation.needsMap)) {
       this.wait(operation, 'map', operation.deadlineMs, nowMs)
       return
     }

@@ -38,6 +38,18 @@ export class TransactionScope {
     for (const name of this.used?.keys() ?? []) this.idOf(name)
   }
 
+  /**
+   * Returns the result of the transaction's function.
+   * @throws CassioError CASSIO_NO_KEYSPACE if an id has ceased to stand for its name meanwhile.
+   */
+  checked<Result>(result: Result): Result {
+    for (const [name, id] of this.used ?? []) {
+      if (id === undefined || this.idOf(name) === id) continue
+      throw new CassioError('CASSIO_NO_KEYSPACE', `the keyspace ${name} was replaced`)
+    }
+    return result
+  }
+
   open(whole: Transaction, name = DEFAULT_KEYSPACE): OpenTransaction {
     return { ...this.enter(whole, name), keyspace: (other) => this.enter(whole, other) }
   }

@@ -46,7 +46,10 @@ export class TransactionCalls {
     const leftMs = () => Math.max(1, Math.ceil(endMs - clock.monotonicMs()))
     for (let limitMs = timeoutMs; ; limitMs = leftMs()) {
       const scope = new TransactionScope(() => dispatcher().view)
-      const scoped = bindContext((whole: Transaction) => body(scope.open(whole, keyspace)))
+      const scoped = bindContext((whole: Transaction) => {
+        const result = body(scope.open(whole, keyspace))
+        return result instanceof Promise ? result.then((value) => scope.checked(value)) : result
+      })
       const claims = new KeyClaims(() => dispatcher().order, clock)
       try {
         return await this.groups.run((draft) => claims.run(scoped, draft), limitMs, signal)

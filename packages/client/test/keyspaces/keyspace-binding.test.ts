@@ -180,3 +180,47 @@ test('keyspace: used before connect has ended, and right before disconnect: the 
   await world.run(Promise.all([client.set('a', 2), client.disconnect()]))
   expect(world.cluster.cells.size).toBe(2)
 })
+
+test.each([0, 1, 2])(
+  'keyspace: a restored cluster has given its id to another one, %d epochs later: no write lands there',
+  async (epochs) => {
+    const world = await worldWith(shop(1))
+    const client = await world.connected()
+    let proceed = () => {}
+    const paused = new Promise<void>((resolve) => {
+      proceed = resolve
+    })
+    const slow = client.transaction(async (transaction) => {
+      transaction.keyspace('shop').set('a', 1)
+      await paused
+    })
+    for (const process of world.processes.values()) process.kill()
+    await world.simulation.advance(50)
+    const { map } = world.cluster
+    const keyspaces = [shop(1, { name: 'other' })]
+    world.cluster.map = { ...map!, epoch: map!.epoch - 1 + epochs, keyspaces }
+    const writes = Promise.allSettled([
+      client.keyspace('shop').set('a', 1),
+      client.transaction((transaction) => transaction.keyspace('shop').set('a', 1)),
+      slow,
+    ])
+    for (const name of world.nodes.keys()) await world.restart(name)
+    await world.simulation.advance(1_000)
+    proceed()
+    const refused = { reason: { code: 'CASSIO_NO_KEYSPACE', applied: 'none' } }
+    expect(await world.run(writes)).toMatchObject([refused, refused, refused])
+    expect(world.cluster.cells.size).toBe(0)
+    await world.run(client.keyspace('other').set('a', 1))
+  },
+)
+
+test('keyspace: all nodes restart with the same map: a waiting write succeeds', async () => {
+  const world = await worldWith(shop(1))
+  const client = await world.connected({ keyspace: 'shop' })
+  for (const process of world.processes.values()) process.kill()
+  await world.simulation.advance(50)
+  const written = client.set('a', 1)
+  await world.restart('n1')
+  await world.run(written)
+  expect(world.cluster.cells.size).toBe(1)
+})
