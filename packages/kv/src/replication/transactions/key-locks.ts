@@ -1,4 +1,4 @@
-import { sleep, type Timers } from '@cassiopeia/env'
+import { forEachLimited, sleep, type Timers } from '@cassiopeia/env'
 import {
   BoundedMap,
   decodeTransactionRecord,
@@ -24,6 +24,8 @@ export const PATIENCE_TRIPS = 16
 /** The most locked keys for which this node remembers how long operations have waited. */
 const NOTICED_MAX = 16_384
 const ABANDONED_MAX = 1_024
+/** How many keys of an abandoned transaction are unlocked at a time. */
+const UNLOCKS_MAX = 16
 const ATTEMPT_MS = 5_000
 const REST_MS = 100
 const OPTIONS = { mayRepeat: true, seesLocks: true } as const
@@ -221,6 +223,13 @@ export class KeyLocks {
       return
     }
     const writes = await this.outcomeOf(transaction, recordKey, untilMs)
+    if (writes !== undefined && !this.abandoned.has(transaction)) {
+      // Otherwise each of the other keys would cost its first reader several rounds.
+      const others = writes.filter((write) => !write.key.equals(key)).values()
+      void forEachLimited(others, UNLOCKS_MAX, (write) =>
+        this.unlock(write.key, transaction, write.value),
+      )
+    }
     this.abandoned.setNewest(transaction, true)
     await this.unlock(key, transaction, writes?.find((write) => write.key.equals(key))?.value)
     this.noticed.delete(nameOf(key))
