@@ -226,7 +226,10 @@ export class RespGateway {
       timers,
       repeatedLines,
       () => this.settings.events,
-      () => disconnectSubscribers(this.sessions, this.channels),
+      (misses = () => true) =>
+        disconnectSubscribers(this.sessions, {
+          isAboutKeys: (name) => this.channels.isAboutKeys(name) && misses(name),
+        }),
     )
     const { operations } = node.settings.memory.limits
     this.largeTransactions = new RequestBudget(operations / 4, timers, () => time.refresh())

@@ -28,6 +28,8 @@ export const EVENT_CHANNELS = '__key'
 /** The length of the longest prefix that `EVENT_CHANNEL` can match. */
 const EVENT_CHANNEL_BYTES_MAX = '__keyspace@63__:'.length
 const EVENT_CHANNEL = /^__key(space|event)@(0|[1-9]\d?)__:/
+/** Matches the channels and patterns that never get the event `expired`. */
+const ONLY_CHANGES = /^__keyevent@[^:]*:(set|del)$/
 /** The events that are reported for a change, whichever command has made it. */
 const EVENTS: readonly string[] = ['set', 'del', 'expired']
 /** Stands for the keyspace number of a pattern that names no particular keyspace. */
@@ -90,8 +92,8 @@ export class KeyspaceEvents {
     private readonly repeatedLines: RepeatedLines,
     /** Returns the value of `notify-keyspace-events`, which selects the changes to report. */
     private readonly wanted: () => string = () => ALL_EVENTS,
-    /** Called when changes may go unreported. */
-    private readonly onGap: () => void = () => {},
+    /** Called when events may go unreported, with a test for the subscriptions that miss them. */
+    private readonly onGap: (misses?: (name: string) => boolean) => void = () => {},
   ) {}
 
   /**
@@ -105,7 +107,7 @@ export class KeyspaceEvents {
     this.expiries ??= this.node.watches.followExpiries(
       (key) => this.publishEvent('expired', 'x', key),
       (key) => this.expiryLevelOf(key),
-      this.onGap,
+      () => this.onGap((name) => includesEvent(this.wanted(), 'x') && !ONLY_CHANGES.test(name)),
     )
     this.adjustFollowers()
     const begun = [...this.followers]

@@ -137,3 +137,21 @@ test.each([
     expect(listener.closed ? 'closed' : messages).toBe(seen)
   }),
 )
+
+test('resp: another node stops and returns: only those who may miss an expiry are disconnected', () =>
+  withCluster(three, async (cluster) => {
+    const ofWrites = await subscribe(cluster, '__keyevent@0__:set')
+    const stop: Step = () => cluster.run(cluster.node(0).close())
+    const stopAndRestart: Step = async () => {
+      await stop(cluster)
+      await restart(cluster)
+    }
+    for (const step of [stop, restart, stopAndRestart]) {
+      const ofExpiries = await subscribe(cluster, '__keyevent@0__:expired')
+      await cluster.advance(5_000)
+      expect(ofExpiries.closed).toBe(false)
+      await step(cluster)
+      await cluster.advance(5_000)
+      expect([ofExpiries.closed, ofWrites.closed]).toEqual([true, false])
+    }
+  }))

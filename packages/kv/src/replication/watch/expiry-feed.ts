@@ -30,8 +30,8 @@ export interface ExpiryFeedPorts extends Pick<FeedPorts, 'timers' | 'view' | 'as
 
 /**
  * Reports the keys that expire in the whole cluster, by polling every member for the expiries that
- * its `ExpiryWatch` has noticed. Unlike a change, an expiry is reported by one node only, so it is
- * lost if that node stops at that moment.
+ * its `ExpiryWatch` has noticed. Unlike a change, an expiry is reported by one node only. So there
+ * is a gap when a member stops, until the others notice, and when it returns, until it is polled.
  *
  * A member knows only its own replica, which may lack the write that has renewed or deleted the
  * key. So a report counts only if a quorum has no later version. If the read fails, the report is
@@ -90,11 +90,15 @@ export class ExpiryFeed {
     let cursor = begun
     let next = begun
     while (!this.isClosed && this.ports.view()?.everyone.includes(seat)) {
-      if (next === undefined) await this.wait(RETRY_MS)
+      const isRetry = next === undefined
+      if (isRetry) await this.wait(RETRY_MS)
       if (!this.isClosed) next = await this.ask(seat, cursor)
+      const isGone = isRetry && next === undefined && this.ports.view()?.peers[seat]?.open === false
       // After a failure the old cursor is kept, because it may still be valid: the request may have
       // failed only because it was sent together with one that had a shorter timeout.
-      cursor = next ?? cursor
+      const kept = isGone ? undefined : (next ?? cursor)
+      if (kept?.journal !== cursor?.journal && !this.isClosed) this.ports.onGap()
+      cursor = kept
     }
     this.followed.delete(seat)
   }
@@ -112,7 +116,7 @@ export class ExpiryFeed {
     try {
       const question = { filter, ...(from && { from }), waitMs }
       const { next, cells, isCutOff } = await this.ports.ask(seat, question)
-      // A member that has restarted has a new journal, and other replicas have reported for it.
+      // `keepPolling` reports the gap before a new journal.
       if (isCutOff === true && next.journal === from?.journal) this.ports.onGap()
       await this.reportConfirmed([...unpackCells(cells)])
       return next
