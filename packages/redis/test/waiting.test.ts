@@ -61,6 +61,18 @@ describe('resp: waiting', () => {
     })
   })
 
+  test('resp: BLPOP does not time out if only its own replica has missed a push', async () => {
+    await withCluster({ nodes: 3, seed: 2, node: NODE }, async (cluster) => {
+      const [worker, source] = [await RespClient.dial(cluster), await RespClient.dial(cluster, 1)]
+      const taken = worker.ask('BLPOP', 'q', 0.3)
+      await cluster.advance(30)
+      cluster.partition([[0], [1]])
+      await cluster.run(source.ask('RPUSH', 'q', 'job'))
+      expect(await cluster.run(taken)).toEqual(['q', 'job'])
+      cluster.heal()
+    })
+  })
+
   test.each([
     ['BLPOP high low 0', 'RPUSH KEY job'],
     ['BLMPOP 0 2 high low LEFT', 'RPUSH KEY job'],

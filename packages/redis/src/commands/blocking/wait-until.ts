@@ -47,7 +47,7 @@ function nearestLevel({ level }: RespSession): ConsistencyCode {
  *
  * @param find Gets the consistency level to read at. Most polls ask only the nearest replica. The
  * first poll uses the client's level. So does a poll after a change, because the nearest replica
- * may not have the change yet.
+ * may not have the change yet, and so does the last poll before the timeout.
  * @param demand Absent if the command takes nothing away from others.
  */
 export async function waitUntil(
@@ -71,6 +71,7 @@ export async function waitUntil(
     waiters.clients += 1
     // `account` now pays for this command, so let the connection recount its input budget.
     if (bytes > INPUT_FREE_BYTES) session.goOn()
+    let asksQuorum = true
     for (let attempt = 1; ; attempt += 1) {
       // No attempt is in progress here, so the client can rely on nothing having been taken.
       const { tlsRefusal } = session
@@ -78,14 +79,15 @@ export async function waitUntil(
       waiter.isServed = false
       const overtimeMs = waiter.hasYielded ? OVERTIME_MS_MAX : 0
       const leftMs = untilMs + overtimeMs - session.gateway.time.refresh()
-      if (session.isInputEnded || leftMs <= 0) break
+      if (session.isInputEnded || (leftMs <= 0 && asksQuorum)) break
       // A stopping node disconnects, as Redis does. The client then waits on another node.
       if (node.isStopping) session.drop()
-      const hasChanged = !node.isStopping && (await waiter.wait(Math.min(leftMs, POLL_EVERY_MS)))
+      const waitMs = Math.max(0, Math.min(leftMs, POLL_EVERY_MS))
+      const hasChanged = !node.isStopping && (await waiter.wait(waitMs))
       session.keyspace.check()
       if (session.login.permissions !== checked) session.auth.checkBlocked?.()
       checked = session.login.permissions
-      const asksQuorum = hasChanged || attempt % QUORUM_POLL_EVERY === 0
+      asksQuorum = hasChanged || leftMs <= POLL_EVERY_MS || attempt % QUORUM_POLL_EVERY === 0
       const level = asksQuorum ? session.level : nearestLevel(session)
       waiter.beginAttempt()
       const reply = session.isInputEnded ? undefined : await find(attempt, level, waiter)
