@@ -188,7 +188,7 @@ export class StreamGroup {
     const { stream, group } = this
     const { lastId = ID_MIN, isForced = false } = how
     const pending = group.pendingOf(ids)
-    const stored = stream.entriesOf(ids, how.isJustId)
+    const stored = stream.entriesOf(ids, !needsFields(pending, how, nowMs))
     const entries: StreamEntry[] = []
     const gone: StreamId[] = []
     // An id may be given twice. It is then claimed twice.
@@ -228,8 +228,9 @@ export class StreamGroup {
     for (; i < end && entries.length + deleted.length < count; i += 1) {
       // Read the entries `count` at a time, because usually the first `count` are enough.
       if (i % count === 0) {
-        const ids = pending.slice(i, i + count).map(({ id }) => id)
-        stored = stream.entriesOf(ids, how.isJustId)
+        const some = pending.slice(i, i + count)
+        const ids = some.map(({ id }) => id)
+        stored = stream.entriesOf(ids, !needsFields(some, how, nowMs))
       }
       const [found, entry] = [pending[i]!, stored[i % count]]
       if (entry === undefined) deleted.push(found.id)
@@ -264,6 +265,19 @@ export class StreamGroup {
 }
 
 type Delivery = Omit<Pending, 'owner'>
+
+/**
+ * Whether a claim may return the fields of any of these entries. It is decided for all together:
+ * otherwise a long scan would begin again whenever one more entry becomes idle.
+ */
+function needsFields(
+  pending: readonly (Pending | undefined)[],
+  how: Claim,
+  nowMs: number,
+): boolean {
+  const { isJustId, isForced, minIdleMs } = how
+  return !isJustId && pending.some((each) => (each ? idleMs(each, nowMs) >= minIdleMs : isForced))
+}
 
 function deliveryOf(id: StreamId, found: Delivery | undefined, how: Claim): Delivery {
   // Redis counts one earlier delivery for an entry that was not pending.

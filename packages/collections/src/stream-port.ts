@@ -48,6 +48,8 @@ export interface StreamEntry {
   readonly id: StreamId
   /** Names and values alternate. */
   readonly fields: readonly Buffer[]
+  /** The entry's size, if `entriesOf` has left out its fields. */
+  readonly bytes?: number
 }
 
 /** Up to `count` entries from `from` to `to`, both included. */
@@ -83,7 +85,7 @@ export interface StreamEdit {
   readonly isCounted?: boolean
   /** How many of the oldest entries to remove. */
   readonly trimmed?: number
-  /** Existing entries to remove, sorted by id. Cannot be combined with `trimmed`. */
+  /** Entries to remove, from `entriesOf` with `isJustId`, sorted by id. Excludes `trimmed`. */
   readonly deleted?: readonly StreamEntry[]
   readonly added?: StreamEntry | undefined
 }

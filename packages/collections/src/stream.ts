@@ -69,7 +69,7 @@ export function xdel(present: StreamValue, ids: readonly StreamId[]): Change<num
   const distinct = ids
     .toSorted(compareIds)
     .filter((id, i, all) => i === 0 || compareIds(id, all[i - 1]!) !== 0)
-  const deleted = stream.entriesOf(distinct).filter((entry) => entry !== undefined)
+  const deleted = stream.entriesOf(distinct, true).filter((entry) => entry !== undefined)
   if (deleted.length === 0) return { next: undefined, reply: 0 }
   const { head } = stream
   const last = deleted.at(-1)!.id

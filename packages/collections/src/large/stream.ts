@@ -1,6 +1,6 @@
 import { readUint32, readUint48, writeUint32, writeUint48 } from '@cassiopeia/protocol'
 import { fieldsBytes, fieldsIn, headIn, headItem, withFields } from '../stored-stream'
-import { compareIds, ID_BYTES, ID_MIN, type StreamId } from '../stream-id'
+import { compareIds, ID_MIN, type StreamId } from '../stream-id'
 import type { EntryRange, Stream, StreamEdit, StreamEntry, StreamHead } from '../stream-port'
 import {
   type Collection,
@@ -89,10 +89,7 @@ export class LargeStream implements Stream {
     let mayTidy = trimmed > 0
     if (trimmed > 0) entries.trim(trimmed)
     if (deleted !== undefined) {
-      const bytesOf = ({ fields }: StreamEntry) => ID_BYTES + fieldsBytes(fields)
-      entries.delete(
-        deleted.map((each) => ({ name: entries.nameOf(each.id), bytes: bytesOf(each) })),
-      )
+      entries.delete(deleted.map(({ id, bytes }) => ({ name: entries.nameOf(id), bytes: bytes! })))
     }
     if (added !== undefined) mayTidy = this.push(added.id, withFields(0, added.fields)) || mayTidy
     if (head !== undefined) {
@@ -212,8 +209,9 @@ export class LargeStream implements Stream {
       const wanted = some.map((index) => names[index]!)
       for (const [i, value] of (yield* valuesOf(collection, wanted)).entries()) {
         if (value === undefined) continue
-        limit.take(isJustId ? 0 : entryBytes(value), REPLY_ITEMS)
-        found[some[i]!] = { id: idIn(wanted[i]!), fields: isJustId ? [] : fieldsIn(value, 0) }
+        const [id, bytes] = [idIn(wanted[i]!), entryBytes(value)]
+        limit.take(isJustId ? 0 : bytes, REPLY_ITEMS)
+        found[some[i]!] = isJustId ? { id, fields: [], bytes } : { id, fields: fieldsIn(value, 0) }
       }
     }
     return found
