@@ -110,13 +110,19 @@ describe('resp: consumer groups', () => {
     await withCluster({ nodes: 3, seed: 1 }, async (cluster) => {
       const client = await RespClient.dial(cluster)
       const ask = (request: string) => client.ask(...request.split(' '))
-      for (const request of ['XGROUP CREATE s g 0 MKSTREAM', 'XADD s 1 job a']) {
+      for (const request of [
+        'XGROUP CREATE s g 0 MKSTREAM',
+        'XGROUP CREATE t g 0 MKSTREAM',
+        'XADD s 1 job a',
+      ]) {
         await cluster.run(ask(request))
       }
       for (const request of [
         'XREADGROUP GROUP g ann STREAMS s >',
         'XCLAIM s g bob 0 1',
         'XAUTOCLAIM s g ann 0 1',
+        'XREADGROUP GROUP g ann STREAMS s t 0 >',
+        "EVAL return(redis.call('xclaim','s','g','bob',0,1)) 0",
       ]) {
         await cluster.advance(3_000)
         for (const node of [1, 2]) cluster.pause(node)
@@ -129,7 +135,7 @@ describe('resp: consumer groups', () => {
     })
   })
 
-  test('resp: JUSTID claims entries whose fields would not fit into one reply', async () => {
+  test('resp: entries that would not fit into one reply can be claimed and deleted', async () => {
     await withCluster({ nodes: 1, seed: 1 }, async (cluster) => {
       const client = await RespClient.dial(cluster)
       const ids = Array.from({ length: 17 }, (_, i) => `${i + 1}-0`)
@@ -138,6 +144,9 @@ describe('resp: consumer groups', () => {
         ['XGROUP CREATE s g $', 'OK'],
         [`XCLAIM s g ann 0 ${ids.join(' ')} FORCE JUSTID`, ids],
         ['XAUTOCLAIM s g bob 0 0 JUSTID', ['0-0', ids, []]],
+        ['XAUTOCLAIM s g ann 60000 0', ['0-0', [], []]],
+        [`XCLAIM s g ann 60000 ${ids.join(' ')}`, []],
+        [`XDEL s ${ids.join(' ')}`, 17],
       ])
     })
   })

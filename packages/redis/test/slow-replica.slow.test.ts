@@ -20,3 +20,21 @@ test.each([0, 1, 2])(
       }
     }),
 )
+
+test('resp: two scripts want a lock during a stall that outlasts its time to live: one gets it', () =>
+  withCluster({ nodes: 3, seed: 1 }, async (cluster) => {
+    const clients = [await RespClient.dial(cluster), await RespClient.dial(cluster)]
+    // A transaction on one key is committed in another way than one on several keys.
+    for (const before of ['', "redis.call('incr', 'tries')"]) {
+      const script = `${before} return redis.call('set', KEYS[1], 'me', 'NX', 'PX', 1000)`
+      await cluster.advance(3_000)
+      for (const node of [1, 2]) cluster.pause(node)
+      const answers = []
+      for (const client of clients) {
+        answers.push(client.ask('EVAL', script, 1, 'lock'))
+        await cluster.advance(650)
+      }
+      for (const node of [1, 2]) cluster.resume(node)
+      expect(await cluster.run(Promise.all(answers))).toEqual(['OK', null])
+    }
+  }))

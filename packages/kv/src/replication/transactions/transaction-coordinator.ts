@@ -68,6 +68,8 @@ const BATCH_MS = 200
 const APPLYING_MS_MAX = 500
 /** After this many optimistic attempts, the keys are locked before they are read. */
 const OPTIMISTIC_ATTEMPTS = 3
+/** A commit has stalled if it waits this much longer than its round trips explain. */
+const STALL_MS = 250
 
 /**
  * Runs transactions on any keys of the cluster, with optimistic concurrency control. No client ever
@@ -378,7 +380,8 @@ export class TransactionCoordinator {
     }
     invariant(view.missing.size === 0, 'only runs that have found all their keys are committed')
     if (this.ports.tracing !== undefined) carrySpans(this.ports.tracing, jobs, view)
-    const committed = await this.commits.commit(view, decide, endOf(batch), held)
+    const isOutdated = attempts === 0 && !locksFirst ? this.stallCheck(batch, view) : undefined
+    const committed = await this.commits.commit(view, decide, endOf(batch), held, isOutdated)
     if (committed === undefined || (view.written.length === 0 && !fitsMap())) {
       for (const job of jobs) job.mayBeDone = false
       return false
@@ -387,6 +390,21 @@ export class TransactionCoordinator {
     // If one key is out of reach, transactions that need the others should not wait for long.
     await within(this.ports.timers, APPLYING_MS_MAX + 2 * this.serial.longestTripMs, applied)
     return true
+  }
+
+  /**
+   * Returns whether a stall has used up half of a period that the programs have started. They then
+   * run again, or a lock could be granted when it has expired already. This is only for a first
+   * attempt that has time for a second one, so that a slow cluster still commits.
+   */
+  private stallCheck(batch: Batch<Job>, { shortestTimerMs }: TransactionView): () => boolean {
+    if (shortestTimerMs === Number.POSITIVE_INFINITY) return () => false
+    const { time } = this.ports
+    const ranMs = time.refresh()
+    const stallMs = STALL_MS + ATTEMPT_TRIPS * this.serial.longestTripMs
+    const fromMs = ranMs + Math.max(stallMs, shortestTimerMs / 2)
+    const untilMs = (ranMs + Math.min(...batch.jobs.map((job) => job.deadlineMs))) / 2
+    return () => time.refresh() > fromMs && time.nowMs < untilMs
   }
 
   /**

@@ -90,6 +90,11 @@ export class TransactionView {
   lacksStamp = false
   /** The keys that the current program has used, as they were read. See `begin`. */
   used: KeyMap<SeenKey> | undefined
+  /**
+   * The shortest period that a program has started, such as a time to live; 0 if its length is
+   * unknown. The period already runs while the commit waits for other nodes.
+   */
+  shortestTimerMs = Number.POSITIVE_INFINITY
   /** The number of the current program. */
   private program = 0
   private readonly seen = new KeyMap<SeenKey>()
@@ -202,6 +207,10 @@ export class TransactionView {
       changedBy: this.program,
     })
     return value === undefined
+  }
+
+  noteTimer(ms: number): void {
+    this.shortestTimerMs = Math.min(this.shortestTimerMs, ms)
   }
 
   private replace(name: string, next: SeenKey): void {

@@ -202,6 +202,7 @@ export class TwoPhaseCommit {
   /**
    * Commits the view's writes. @param before The keys that `hold` has locked, if it was called.
    * @param decide Called before anything can take effect. Returns false to abort.
+   * @param isOutdated Whether the programs ran so long ago that they should run again.
    * @returns undefined after a conflict with another write. Nothing has taken effect then.
    * @throws KeyFailure, CassioError.
    */
@@ -210,6 +211,7 @@ export class TwoPhaseCommit {
     decide: () => boolean,
     deadlineMs: number,
     before?: HeldKeys,
+    isOutdated: () => boolean = () => false,
   ): Promise<CommitResult | undefined> {
     const { written, read } = view
     if (before === undefined) {
@@ -225,7 +227,7 @@ export class TwoPhaseCommit {
         return isConsistent ? ALREADY_APPLIED : undefined
       }
       if (this.usesSingleKey && written.length === 1 && read.length === 0) {
-        return decide() && (await this.replace(written[0]!, deadlineMs))
+        return decide() && (await this.replace(written[0]!, isOutdated, deadlineMs))
           ? ALREADY_APPLIED
           : undefined
       }
@@ -261,7 +263,8 @@ export class TwoPhaseCommit {
           ? ALREADY_APPLIED
           : undefined
       }
-      isDone = isConsistent && decide() && (await this.decide(held, writes, deadlineMs))
+      isDone =
+        isConsistent && !isOutdated() && decide() && (await this.decide(held, writes, deadlineMs))
     } finally {
       if (!isDone) await this.giveUp(held)
     }
@@ -319,14 +322,18 @@ export class TwoPhaseCommit {
   }
 
   /** Writes a single key, for which one operation is enough. */
-  private async replace({ key, changed, value, next }: SeenKey, deadlineMs: number) {
+  private async replace(
+    { key, changed, value, next }: SeenKey,
+    isOutdated: () => boolean,
+    deadlineMs: number,
+  ) {
     invariant(next !== undefined, 'a written key has a new value')
     const { keyspaces } = this.serial
     const isDone = await this.serial.run(
       key,
       (keyState) => {
         // The round may have brought a new cluster map. The retry checks the keyspaces again.
-        if (this.serial.keyspaces !== keyspaces) return { result: false }
+        if (this.serial.keyspaces !== keyspaces || isOutdated()) return { result: false }
         const isSame =
           keyState.changed === changed && (keyState.value === undefined) === (value === undefined)
         return isSame ? { next, result: true } : { result: false }

@@ -30,6 +30,8 @@ export type KeyOperation<Reply> = (found: FoundValue | undefined) => {
   readonly reply: Reply
   /** Whether the value may grow even above the keyspace's quota. See `despiteQuota`. */
   readonly ignoresQuota?: boolean
+  /** Whether the value records the present time. See `TransactionView.shortestTimerMs`. */
+  readonly startsTimer?: boolean
 }
 
 /**

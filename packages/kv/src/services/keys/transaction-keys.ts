@@ -128,9 +128,14 @@ export class TransactionKeys implements AtomicKeys {
     const name = nameOf(key)
     const elements = this.view.elements!
     const found = foundWith(elements, key, this.view.find(key, name))
-    const { next, reply, ignoresQuota } = operation(found)
+    const { next, reply, ignoresQuota, startsTimer } = operation(found)
     if (next !== undefined) {
       this.change(key, next && this.values.toStored(key, next, found, elements, ignoresQuota), name)
+      const expiryMs = next?.expiryMs ?? 0
+      if (startsTimer) this.view.noteTimer(0)
+      if (expiryMs > 0 && expiryMs !== found?.expiryMs) {
+        this.view.noteTimer(expiryMs - this.view.wallMs)
+      }
     }
     return reply
   }

@@ -37,7 +37,7 @@ import type { CommandSpec, KeyPlan } from '../../command'
 import { timedAtRun } from '../../key-command'
 import { NO_ARRAY, OK, type Reply, ReplyError, same } from '../../protocol/reply'
 import { type KeySubcommand, keyFamily } from '../common/key-family'
-import { changingStream, readingStream, streamCommand } from './stream-operations'
+import { changingStream, delivering, readingStream, streamCommand } from './stream-operations'
 
 const GROUP = argument('group')
 const CONSUMER = argument('consumer')
@@ -186,13 +186,15 @@ export const STREAM_GROUP_COMMANDS: readonly CommandSpec[] = [
     {
       summary: 'Transfers pending entries to another consumer.',
       plan: timedAtRun(([name, consumer, idle, ...rest], { wallMs }, key) =>
-        changingStream((present) => {
-          const group = findGroup(present, name!)
-          if (group === undefined) throw noGroup(key, name!)
-          const { ids, how } = parseClaim(idle!, rest, Math.floor(wallMs))
-          const { next, reply } = group.claim(consumer!, ids, how, wallMs)
-          return { next, reply: claimed(reply, how) }
-        }, same),
+        delivering(
+          changingStream((present) => {
+            const group = findGroup(present, name!)
+            if (group === undefined) throw noGroup(key, name!)
+            const { ids, how } = parseClaim(idle!, rest, Math.floor(wallMs))
+            const { next, reply } = group.claim(consumer!, ids, how, wallMs)
+            return { next, reply: claimed(reply, how) }
+          }, same),
+        ),
       ),
     },
   ),
@@ -209,7 +211,7 @@ export const STREAM_GROUP_COMMANDS: readonly CommandSpec[] = [
         const from = parseBound(start!, true)
         const { count, isJustId } = parseAutoClaim(options)
         const how: Claim = { minIdleMs, isJustId, deliveredMs: wallMs }
-        return inGroup(
+        const claim = inGroup(
           name!,
           () => noGroup(key, name!),
           (group) => group.autoClaim(consumer!, from, count, how, wallMs),
@@ -219,6 +221,7 @@ export const STREAM_GROUP_COMMANDS: readonly CommandSpec[] = [
             deleted.map(formatId),
           ],
         )
+        return delivering(claim)
       }),
     },
   ),

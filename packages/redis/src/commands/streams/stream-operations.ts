@@ -34,6 +34,11 @@ export function streamCommand(spec: Omit<KeyCommandSpec, 'group'>): CommandSpec 
   return keyCommand({ ...spec, group: 'stream', plan: drains ? plan : spec.plan })
 }
 
+/** Marks an operation that delivers entries, and so starts their idle time. */
+export function delivering(operation: KeyOperation<Reply>): KeyOperation<Reply> {
+  return (found) => ({ ...operation(found), startsTimer: true })
+}
+
 export function readingStream(read: (present: StreamValue) => Reply): KeyOperation<Reply> {
   return (found) => ({ reply: read(streamOf(found)) })
 }
