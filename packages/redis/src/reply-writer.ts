@@ -118,6 +118,16 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
     this.owner.onStalled()
   }
 
+  /**
+   * Makes the client read first, if its unread answers could leave no room for an answer with many
+   * values. Returns whether it must.
+   */
+  awaitsRoom(): boolean {
+    const bytesMax = Math.max(drainHighWaterBytes, this.gateway.outputBudget.bytesMax / 16)
+    if (this.connection.bufferedBytes > bytesMax) this.answers.mustDrain = true
+    return this.answers.mustDrain
+  }
+
   answerOk(number: number): void {
     if (number === this.order.head) {
       this.writeOk()

@@ -10,7 +10,7 @@ import { orderingOf } from './protocol/pipeline-order'
 import { type PlainName, plainNameOf, plainTtlMs, type Request } from './protocol/plain-request'
 import { type Reply, Status } from './protocol/reply'
 import { replyErrorOf } from './protocol/reply-errors'
-import { IN_ORDER, Ordering } from './protocol/reply-order'
+import { EVERY_KEY, IN_ORDER, Ordering } from './protocol/reply-order'
 import type { RequestReader } from './protocol/request-reader'
 import type { ReplyWriter } from './reply-writer'
 import type { RespGateway } from './resp-gateway'
@@ -184,6 +184,8 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     const mustWaitForMemory = this.gateway.keyService.values.isShort && order.head < order.tail
     if (mustWaitForMemory || writer.pendingBytes > TURN_ANSWER_BYTES) return false
     const spec = found instanceof Command && !isQueued ? found.spec : undefined
+    if (keyHash === EVERY_KEY && spec?.flags.includes('readonly') && writer.awaitsRoom())
+      return false
     const ordering = spec === undefined ? Ordering.byKey : orderingOf(spec.name, reader)
     const isInRun = spec !== undefined && this.runs.continues(spec, keyHash, ordering, reader)
     const hash = isInRun ? IN_ORDER : keyHash

@@ -17,6 +17,7 @@ import type { FindCommand } from './command'
 import { type Reply, ReplyError } from './protocol/reply'
 import { closingError } from './protocol/reply-errors'
 import { EVERY_KEY } from './protocol/reply-order'
+import { type BacklogOwner, RequestBacklog } from './protocol/request-backlog'
 import { HELD_BYTES_MAX, RequestReader } from './protocol/request-reader'
 import type { Message } from './pubsub/unread-messages'
 import { EARLY_BYTES, ReplyWriter, type ReplyWriterOwner } from './reply-writer'
@@ -31,6 +32,7 @@ import type { Transaction } from './transaction'
  * close. Its parts:
  *
  * - `RequestReader` splits the bytes into requests;
+ * - `RequestBacklog` keeps the bytes of a client that sends without reading;
  * - `RequestDispatcher` starts each request;
  * - `ReplyWriter` sends the answers in order;
  * - `SessionLogin` holds the user, and `ClientState` the client's other settings.
@@ -39,6 +41,7 @@ export class RespConnection
   extends ClientState
   implements
     RespSession,
+    BacklogOwner,
     InboundConnection,
     InputHolder,
     Progress,
@@ -60,6 +63,7 @@ export class RespConnection
   private readonly input: InputShare
   private readonly dispatcher: RequestDispatcher
   private readonly watch: ProgressWatch
+  private backlog: RequestBacklog | undefined
   /** Whether the request that was read last could not begin yet, and waits in `reader`. */
   private isHeld = false
   /** When the connection was last active, by the gateway's `SilenceTimer`. */
@@ -132,8 +136,15 @@ export class RespConnection
     return this.writer.isFull
   }
 
+  get isOverLimit(): boolean {
+    return this.connection.bufferedBytes > this.gateway.node.settings.clientOutputBytesMax
+  }
+
   receive(chunk: Buffer): void {
-    if (this.closed) return
+    if (!this.closed && !this.backlog?.keeps(chunk)) this.read(chunk)
+  }
+
+  read(chunk: Buffer): void {
     this.gateway.time.refresh()
     this.receivedMs = this.gateway.time.nowMs
     this.activeMark = this.gateway.silence.mark()
@@ -151,6 +162,7 @@ export class RespConnection
 
   /** The client has closed its sending side, as `nc -N` does. Its requests are still answered. */
   onEnd(): void {
+    if (this.backlog?.keepsEnd()) return
     this.noteEnd()
     this.endInput()
   }
@@ -247,6 +259,13 @@ export class RespConnection
     this.drop(closingError(error, !this.writer.isIdle).message)
   }
 
+  onBacklogRefused(error: CassioError): void {
+    // Many clients report only the closed connection, so the cause is logged too.
+    const fields = { remote: this.remote, cause: error.message }
+    this.gateway.repeatedLines.warn('connection dropped: it does not read', fields)
+    this.onInputRefused(error)
+  }
+
   onLoginReplaced(): void {
     this.reader.limits = this.gateway.limitsFor(this.isAuthorized)
     this.gateway.observe(this)
@@ -299,13 +318,13 @@ export class RespConnection
     }
     const waiting = connection.bufferedBytes
     answers.trim()
-    if (waiting > gateway.node.settings.clientOutputBytesMax) this.destroy()
+    if (this.subscriptions > 0 && this.isOverLimit) this.destroy()
     else {
-      const isShort = waiting >= drainHighWaterBytes && answers.isOverdrawn
+      const isShort = waiting >= drainHighWaterBytes && (answers.isOverdrawn || this.isOverLimit)
       if (isShort || waiting > gateway.outputPauseBytesFor(this.isAuthorized)) {
         answers.mustDrain = true
       }
-      const isBusy = this.isHeld || this.paused || answers.isBehind || this.reader.assembling
+      const isBusy = this.isHeld || this.paused || this.isFull || this.reader.assembling
       if (isBusy || this.dispatcher.chains.isWaiting) this.serve()
       else if (this.input.bytes > 0) this.countInput()
     }
@@ -329,9 +348,17 @@ export class RespConnection
     chains.start()
     this.reader.settle(this.isHeld)
     this.setReading(this.countInput() && mayRead)
+    if (this.paused && this.isFull) this.watchReading()
     this.isServing = false
     const isDone = this.isEnding && this.writer.isIdle
     if (isDone || (this.writer.pendingBytes > 0 && !this.awaitsExec)) this.requestFlush()
+  }
+
+  private watchReading(): void {
+    if (this.closed || !this.isAuthorized) return
+    const { node, timers } = this.gateway
+    this.backlog ??= new RequestBacklog(this, node.budgets.redis, timers)
+    this.backlog.watch()
   }
 
   /** Charges buffered requests to the input budget. Returns whether more may be read. */
@@ -403,7 +430,7 @@ export class RespConnection
     if (this.paused !== wanted || this.closed) return
     this.paused = !wanted
     this.activeMark = this.gateway.silence.mark()
-    if (wanted) this.connection.resume()
+    if (wanted) (this.backlog ?? this.connection).resume()
     else this.connection.pause()
   }
 
@@ -439,6 +466,7 @@ export class RespConnection
     this.closed = true
     this.isInputEnded = true
     this.reader.stop()
+    this.backlog?.close()
     this.input.count(0, 0)
     this.discard()
     this.auth.close()
