@@ -38,3 +38,16 @@ test.each([
     await cluster.run(client.disconnect())
   })
 })
+
+test('stamps: a node has just crashed: a delete with the present time follows an earlier set', () =>
+  withCluster({ nodes: 1, seed: 1, node: { partitionBits: 10 } }, async (cluster) => {
+    const { clock } = cluster.clientPorts('clock')
+    cluster.kill(0)
+    await cluster.run(cluster.restart(0))
+    const client = await connectClient(cluster)
+    await cluster.run(client.set('a', 1))
+    await cluster.advance(50)
+    const receipt = await cluster.run(client.del('a', { timestamp: Math.floor(clock.wallMs()) }))
+    expect(receipt.superseded).toBe(false)
+    expect(await cluster.run(client.get('a'))).toBeUndefined()
+  }))

@@ -1,5 +1,5 @@
 import type { Clock, Disk, Logger, Timer, Timers } from '@cassiopeia/env'
-import { isDiskFull } from '@cassiopeia/env'
+import { isDiskFull, sleep } from '@cassiopeia/env'
 import { CassioError, formatDuration, invariant, STAMP_MS_MAX, stampMs } from '@cassiopeia/protocol'
 import { asDiskFailure } from '../common/disk-failure'
 import { SharedTimer } from '../common/shared-timer'
@@ -53,6 +53,9 @@ const JUMP_MS = 500
 
 /** A shorter standstill may be a script, which would run again if its stamp had to wait. */
 const SLEEP_MS_MIN = 5_000
+
+/** A start waits at most this long for the wall clock to reach the last reservation. */
+const START_WAIT_MS_MAX = 1_500
 
 /** This long after its start, a node trusts its own clock even if too few peers have reported. */
 const ALONE_MS = 10_000
@@ -130,6 +133,10 @@ export class Stamper {
     onFatal: (error: CassioError) => void,
   ): Promise<Stamper> {
     const reserved = await ReservedTime.open(ports.disk, path)
+    // Stamps begin above the reservation, which a crash leaves ahead of the wall clock. Without this
+    // wait, they would supersede later writes whose `timestamp` is the present time.
+    const leadMs = reserved.ms - ports.clock.wallMs()
+    if (leadMs > 0 && leadMs <= START_WAIT_MS_MAX) await sleep(ports.timers, leadMs)
     const clock = new HybridClock(options.tag, reserved.ms, options.clockAheadMaxMs)
     clock.raise(options.newestMs)
     const stamper = new Stamper(clock, reserved, options, ports, onFatal)

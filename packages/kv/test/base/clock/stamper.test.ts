@@ -299,12 +299,12 @@ describe('stamper', () => {
     expect(world.stamp()).toBeLessThan(2_000)
   })
 
-  test('stamper: killed again and again: starts without waiting, and no stamp comes twice', async () => {
+  test('stamper: killed again and again: a start waits out one reservation at most, and no stamp comes twice', async () => {
     const world = new World(10, 0)
     for (let i = 0; i < 30; i += 1) {
       const startedMs = world.simulation.nowMs
       await world.open()
-      expect(world.simulation.nowMs - startedMs).toBeLessThan(100)
+      expect(world.simulation.nowMs - startedMs).toBeLessThan(1_100)
       world.stamp()
       world.process.kill()
       world.process.restart()
