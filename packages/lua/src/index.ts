@@ -12,5 +12,5 @@
 
 export { ScriptCache } from './script-cache'
 export { ScriptRunner } from './script-runner'
-export type { Script, ScriptCall } from './script-state'
+export { type Script, type ScriptCall, ScriptFailure } from './script-state'
 export { readShebang } from './shebang'

@@ -46,7 +46,7 @@ export class ScriptRunner {
   }
 
   /**
-   * @returns ReplyError if the script fails; NodeRefusal if it runs out of memory.
+   * @returns ScriptFailure if the script fails; NodeRefusal if it runs out of memory.
    * @throws NodeRefusal if the script takes too long, or if a call or its reply is too large.
    * @throws whatever `call` throws.
    */

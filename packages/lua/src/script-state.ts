@@ -59,6 +59,9 @@ export interface ScriptCall {
   readonly isAllowed?: (words: readonly Buffer[]) => boolean
 }
 
+/** An error that a script has raised. An error that it returns is a plain ReplyError. */
+export class ScriptFailure extends ReplyError {}
+
 const NO_CALL: ScriptCall = () => null
 
 interface Compiled {
@@ -139,7 +142,7 @@ export class ScriptState {
     // Lua errors have no codes, so only the text shows that memory ran out.
     return failure.includes('not enough memory')
       ? new NodeRefusal(failure)
-      : new ReplyError(failure)
+      : new ScriptFailure(failure)
   }
 
   /**
@@ -158,7 +161,7 @@ export class ScriptState {
       const error = lua.load(source.subarray(length), '@user_script')
       this.isRunning = false
       if (error !== undefined) {
-        return new ReplyError(`ERR Error compiling script (new function): ${error}`)
+        return new ScriptFailure(`ERR Error compiling script (new function): ${error}`)
       }
       lua.copy(-1)
       compiled.set(sha1, { reference: lua.ref(), bytes: source.length })

@@ -109,6 +109,27 @@ describe('resp: scripts', () => {
     })
   })
 
+  test.each([false, true])(
+    'resp: a returned error undoes nothing; forwarded: %s',
+    async (isFar) => {
+      await withCluster({ nodes: 3, seed: 4 }, async (cluster) => {
+        const [client, listener] = [await RespClient.dial(cluster), await RespClient.dial(cluster)]
+        if (isFar) partsOf(cluster, 0).serial.isContended = () => true
+        await expectAnswers(cluster, listener, [['SUBSCRIBE news', ['subscribe', 'news', 1]]])
+        const deny = "redis.call('publish','news',redis.call('incr','n'))return{err='DENIED'}"
+        await expectAnswers(cluster, client, [
+          [`EVAL ${deny} 1 n`, 'DENIED'],
+          ['MULTI', 'OK'],
+          [`EVAL ${deny} 1 n`, 'QUEUED'],
+          ['EXEC', [new Error('DENIED')]],
+          ['GET n', '2'],
+        ])
+        for (const n of '12')
+          expect(await cluster.run(listener.next())).toEqual(['message', 'news', n])
+      })
+    },
+  )
+
   test('resp: scripts that scan all keys, and other commands that are not transactional', async () => {
     await withCluster({ nodes: 3, seed: 5 }, async (cluster) => {
       const client = await RespClient.dial(cluster)

@@ -13,7 +13,7 @@ const DELIVERY_MS = 1_000
 const DRAW = `local number = redis.call('INCR', KEYS[1])
 redis.call('PUBLISH', '${CHANNEL}', ARGV[1] .. ' ' .. number)`
 const SUCCEEDING = `${DRAW} return number`
-const FAILING = `${DRAW} return redis.error_reply('ERR on purpose')`
+const FAILING = `${DRAW} error('on purpose')`
 
 const WAYS: Record<string, (name: string) => readonly Command[]> = {
   publish: (name) => [['PUBLISH', CHANNEL, name]],

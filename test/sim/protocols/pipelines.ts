@@ -20,7 +20,7 @@ const PADDED = `${APPEND} return string.rep(string.rep('x', 100), ARGV[2] / 100)
 /** Only the client's own node can run this one. */
 const SCANNING = `redis.call('KEYS', 'pipelines:none:*') ${APPEND}`
 const UNDECLARED = `redis.call('RPUSH', '${LOG}', ARGV[1])`
-const FAILING = `${APPEND} return redis.error_reply('ERR on purpose')`
+const FAILING = `${APPEND} error('on purpose')`
 
 /** The ways to append an item to the log. */
 const APPENDS: Record<string, (item: string, scene: Scene) => readonly Command[]> = {

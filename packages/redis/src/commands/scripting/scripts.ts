@@ -1,11 +1,11 @@
 import { checkWritable } from '@cassiopeia/kv'
-import { readShebang, type Script } from '@cassiopeia/lua'
+import { readShebang, type Script, ScriptFailure } from '@cassiopeia/lua'
 import { refusal, withoutKeyspace } from '@cassiopeia/protocol'
 import { argument, KEY, many, optional } from '../../arguments/command-arguments'
 import { parseIndex } from '../../arguments/data-arguments'
 import type { Caller, CommandSpec, MultiKeyOperation } from '../../command'
 import { forwarderFor } from '../../forwarding'
-import { OK, ReplyError } from '../../protocol/reply'
+import { NodeRefusal, OK, ReplyError } from '../../protocol/reply'
 import { runSubcommand, type Subcommands } from '../../subcommands'
 import { checkAnswered, supplyScan, TransactionScans } from '../../transaction-scans'
 import { prefixOf } from '../../whole-keys'
@@ -151,13 +151,17 @@ function evaluating(name: string, since: string, find: Find, findSource: FindSou
     run: (session, args) => {
       const operation = start(session, args)
       const pass = forwarderFor(session, command, args)
-      return session.gateway.keyService.transact(operation, parseWords(args).keys, {
+      const done = session.gateway.keyService.transact(operation, parseWords(args).keys, {
         line: session,
         client: session,
         level: session.level,
         keyspaceId: session.keyspace.id,
         elsewhere: (deadlineMs, keys) => pass(deadlineMs, keys)?.catch(checkAnswered),
         supplyFor: (error) => supplyScan(session, error),
+      })
+      return done.then((reply) => {
+        if (reply instanceof ReplyError) throw reply
+        return reply
       })
     },
   }
@@ -179,7 +183,10 @@ function parseWords(words: readonly Buffer[]): Pick<Script, 'keys' | 'args'> {
   return { keys: words.slice(2, 2 + count), args: words.slice(2 + count) }
 }
 
-/** Returns a script as an operation. If the script fails, it throws and changes nothing. */
+/**
+ * Returns a script as an operation. If the script fails, it throws and changes nothing. A script
+ * that returns an error has not failed.
+ */
 function runIn(
   session: Caller,
   script: Script,
@@ -189,7 +196,7 @@ function runIn(
   return (keys) => {
     const call = callsOn(keys, session, find, options)
     const reply = session.gateway.scriptRunner.run(script, call)
-    if (reply instanceof ReplyError) throw reply
+    if (reply instanceof ScriptFailure || reply instanceof NodeRefusal) throw reply
     return reply
   }
 }
