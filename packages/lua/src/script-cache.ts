@@ -48,9 +48,11 @@ export class ScriptCache {
     return source
   }
 
-  clear(): void {
-    this.loaded.clear()
-    this.evaluated.clear()
+  /** @param kept The SHA-1 of the scripts that stay. */
+  clear(kept?: ReadonlySet<string>): void {
+    for (const group of [this.loaded, this.evaluated]) {
+      for (const sha1 of [...group.keys()]) if (!kept?.has(sha1)) group.delete(sha1)
+    }
   }
 }
 

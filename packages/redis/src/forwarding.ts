@@ -184,8 +184,8 @@ function isNoAck(word: Buffer): boolean {
   return word.length === NO_ACK.length && word.toString('latin1').toUpperCase() === NO_ACK
 }
 
-/** Guesses whether a script publishes. A miss only costs time: the other node declines. */
-function mayPublish([name, source]: Words): boolean {
+/** Guesses whether a script publishes. If a forwarded one is missed, the other node declines. */
+export function mayPublish([name, source]: Words): boolean {
   return name!.includes('eval') && PUBLISHES.test(source!.toString('latin1'))
 }
 

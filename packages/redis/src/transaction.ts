@@ -11,6 +11,7 @@ import {
   CassioError,
   type ConsistencyCode,
   invariant,
+  isLocalLevel,
   KeySet,
   ownRefusal,
   type Permissions,
@@ -18,11 +19,12 @@ import {
 } from '@cassiopeia/protocol'
 import { checkCommand, checkKey } from './check-command'
 import { Command, type MultiKeyOperation } from './command'
-import { forward, wordsOf } from './forwarding'
+import { forward, mayPublish, wordsOf } from './forwarding'
 import { forEach, ReplySizeLimit } from './key-batch'
 import { CommandRunner, keysOf, operationOf } from './multi-key-command'
 import { bytesIn, NO_ARRAY, type Reply, ReplyError } from './protocol/reply'
 import { isCommandError, replyErrorOf, unrepeatable } from './protocol/reply-errors'
+import { CHANNEL_BYTES_MAX } from './pubsub/channels'
 import type { RespSession } from './resp-session'
 import { SessionPreview } from './session-preview'
 import { TransactionFlushes } from './transaction-flushes'
@@ -83,6 +85,10 @@ export class Transaction {
   commandCount = 0
   /** The consistency level for commands queued from now on, if CASSIO.CONSISTENCY set one. */
   level: ConsistencyCode | undefined
+  /** The messages that were sent with the commit, each with its number of subscribers. */
+  sent: Map<Buffer, Promise<number>> | undefined
+  /** Set if SCRIPT FLUSH is queued: the SHA-1 of each script that was sent since. */
+  scriptsSinceFlush: Set<string> | undefined
   private readonly queue: Queued[] = []
   /** Set by `prepare`. Another node could not run its result, so that is never forwarded. */
   private flushes: TransactionFlushes | undefined
@@ -196,6 +202,7 @@ export class Transaction {
     prepared.commandCount = this.commandCount
     prepared.bytes = this.bytes
     prepared.flushes = flushes
+    prepared.scriptsSinceFlush = this.scriptsSinceFlush
     const preview = new SessionPreview(session)
     const size = new ReplySizeLimit(session)
     const turn = new TurnLimit(session.gateway.node.transport)
@@ -285,6 +292,12 @@ export class Transaction {
           )
         )
       })
+    const early = earlyMessages(session, this.queue)
+    const publish = (channel: Buffer, message: Buffer): void => {
+      this.sent ??= new Map()
+      this.sent.set(message, session.gateway.publish(channel, message, isLocalLevel(level)))
+    }
+    const staysHere = scans.length > 0 || this.flushes !== undefined || early.size > 0
     /** The command that the node has refused, or that needs a scan. */
     let stopped: Queued | undefined
     const operation = (keys: TransactionKeys): Reply[] | undefined => {
@@ -296,6 +309,8 @@ export class Transaction {
       const replies = operations.map((operation, i) => {
         turn.check()
         if (runner.refusal === undefined) stopped = this.queue[i]
+        const words = early.get(i)
+        if (words !== undefined) runner.run(() => keys.publish(words[0]!, words[1]!))
         const reply = typeof operation === 'function' ? runner.run(operation) : operation
         left -= bytesIn(reply)
         if (left > 0) return reply
@@ -307,7 +322,8 @@ export class Transaction {
       return replies
     }
     const replies = await session.gateway.keyService.transact(operation, known, {
-      elsewhere: scans.length === 0 && this.flushes === undefined ? forwarder : undefined,
+      elsewhere: staysHere ? undefined : forwarder,
+      publish: early.size > 0 ? publish : undefined,
       ...this.flushes?.optionsFor(byName(known).size),
       line: session,
       client: session,
@@ -379,6 +395,23 @@ function forwardAll(
   )
   const passed = { commands, watched: versions, isTransaction: true, level }
   return forward(session, passed, deadlineMs, keys)
+}
+
+/**
+ * Returns the arguments of each PUBLISH that precedes a publishing script, by its index. A script's
+ * messages are sent with the commit, so these must be too.
+ */
+function earlyMessages(session: RespSession, queue: readonly Queued[]): Map<number, Buffer[]> {
+  const early = new Map<number, Buffer[]>()
+  const isMessage = ({ command, args }: Queued) =>
+    command.spec.name === 'publish' && args[0]!.length <= CHANNEL_BYTES_MAX
+  if (!queue.some(isMessage)) return early
+  const end = queue.findLastIndex(({ command: { spec }, args }) => {
+    const words = spec.group === 'scripting' ? wordsOf(session, spec, args) : undefined
+    return words !== undefined && mayPublish(words)
+  })
+  for (let i = 0; i < end; i += 1) if (isMessage(queue[i]!)) early.set(i, queue[i]!.args)
+  return early
 }
 
 function isFlush({ command: { spec } }: Queued): boolean {

@@ -1,3 +1,4 @@
+import { sha1Of } from '@cassiopeia/protocol'
 import { Forwarder } from '../../kv/src/replication/paxos/forwarder'
 import { withCluster } from '../../kv/test/node/support'
 import { partsOf } from '../../kv/test/replication/transactions/internals'
@@ -129,6 +130,45 @@ describe('resp: scripts', () => {
       })
     },
   )
+
+  test.each([false, true])(
+    'resp: MULTI keeps the order of messages; contended: %s',
+    async (isBusy) => {
+      await withCluster({ nodes: 3, seed: 4 }, async (cluster) => {
+        const [client, listener] = [
+          await RespClient.dial(cluster),
+          await RespClient.dial(cluster, 1),
+        ]
+        if (isBusy) partsOf(cluster, 0).serial.isContended = () => true
+        await expectAnswers(cluster, listener, [['SUBSCRIBE news', ['subscribe', 'news', 1]]])
+        await expectAnswers(cluster, client, [
+          ['MULTI', 'OK'],
+          ['PUBLISH news 1', 'QUEUED'],
+          ["EVAL redis.call('incr','n')redis.call('publish','news',2) 1 n", 'QUEUED'],
+          ['PUBLISH news 3', 'QUEUED'],
+          ['EXEC', [1, null, 1]],
+        ])
+        for (const n of '123')
+          expect(await cluster.run(listener.next())).toEqual(['message', 'news', n])
+      })
+    },
+  )
+
+  test('resp: SCRIPT FLUSH in MULTI removes only the scripts that came before it', async () => {
+    await withCluster({ nodes: 1, seed: 4 }, async (cluster) => {
+      const [before, after] = ['return(1)', 'return(2)'].map((text) => sha1Of(Buffer.from(text)))
+      await expectAnswers(cluster, await RespClient.dial(cluster), [
+        ['MULTI', 'OK'],
+        ['EVAL return(1) 0', 'QUEUED'],
+        ['SCRIPT FLUSH', 'QUEUED'],
+        ['EVAL return(2) 0', 'QUEUED'],
+        [`EVALSHA ${before} 0`, 'QUEUED'],
+        [`EVALSHA ${after} 0`, 'QUEUED'],
+        ['EXEC', [1, 'OK', 2, new Error('NOSCRIPT No matching script. Please use EVAL.'), 2]],
+        [`SCRIPT EXISTS ${before} ${after}`, [0, 1]],
+      ])
+    })
+  })
 
   test('resp: scripts that scan all keys, and other commands that are not transactional', async () => {
     await withCluster({ nodes: 3, seed: 5 }, async (cluster) => {

@@ -48,7 +48,7 @@ export const NAMES_PER_TURN = 2_048
 /** Limits a subscribed name's length. V8 hashes longer strings by length, so they would collide. */
 const SUBSCRIBED_BYTES_MAX = 16_383
 /** The longest channel name for PUBLISH. It fits the keyspace notifications of any key. */
-const CHANNEL_BYTES_MAX = '__keyspace@0__:'.length + KEY_BYTES_MAX
+export const CHANNEL_BYTES_MAX = '__keyspace@0__:'.length + KEY_BYTES_MAX
 /**
  * Limits the total matching cost (`Glob.searchSteps`) of all patterns. At the limit, matching the
  * longest channel name against all patterns takes about as long as a script may run.

@@ -83,6 +83,8 @@ export interface UpdateOptions {
 }
 
 export interface TransactOptions<Reply> extends TransactionOptions<Reply> {
+  /** Sends the transaction's messages after the commit, in place of `onPublished`. */
+  readonly publish?: ((channel: Buffer, message: Buffer) => void) | undefined
   /** See `UpdateOptions`. */
   readonly level?: ConsistencyCode | undefined
   /** See `UpdateOptions`. */
@@ -613,7 +615,7 @@ export class KeyService {
   ): Promise<Reply> {
     for (const key of known) this.check(key)
     const { times, keyspaces } = this.owner.coordinator.shared
-    const { epoch = keyspaces.epoch } = options
+    const { epoch = keyspaces.epoch, publish = this.onPublished } = options
     let last: TransactionKeys | undefined
     const program = (view: TransactionView): Reply => {
       checkWaiting(client)
@@ -646,7 +648,7 @@ export class KeyService {
       })
     // Without `last`, another node has carried out the transaction, and any key may have changed.
     for (const key of last?.changed.values() ?? known) this.onChanged(key)
-    for (const [channel, message] of last?.messages ?? []) this.onPublished(channel, message)
+    for (const [channel, message] of last?.messages ?? []) publish(channel, message)
     return reply
   }
 

@@ -1,9 +1,9 @@
 import { checkWritable } from '@cassiopeia/kv'
 import { readShebang, type Script, ScriptFailure } from '@cassiopeia/lua'
-import { refusal, withoutKeyspace } from '@cassiopeia/protocol'
+import { refusal, sha1Of, withoutKeyspace } from '@cassiopeia/protocol'
 import { argument, KEY, many, optional } from '../../arguments/command-arguments'
 import { parseIndex } from '../../arguments/data-arguments'
-import type { Caller, CommandSpec, MultiKeyOperation } from '../../command'
+import { type Caller, Command, type CommandSpec, type MultiKeyOperation } from '../../command'
 import { forwarderFor } from '../../forwarding'
 import { NodeRefusal, OK, ReplyError } from '../../protocol/reply'
 import { runSubcommand, type Subcommands } from '../../subcommands'
@@ -40,11 +40,10 @@ const SUBCOMMANDS: Subcommands = {
     arity: -2,
     arguments: [optional(argument('mode'))],
     summary: 'Deletes all scripts of this node.',
-    run: ({ gateway }, modes) => {
-      if (modes.length > 1 || !/^(?:a?sync)?$/i.test(modes.join(''))) {
-        throw refusal('SCRIPT FLUSH only support SYNC|ASYNC option')
-      }
-      gateway.scripts.clear()
+    run: ({ gateway, executing }, modes) => {
+      if (!isFlushMode(modes)) throw refusal('SCRIPT FLUSH only support SYNC|ASYNC option')
+      // In MULTI this runs after the commit, when the later commands have already sent scripts.
+      gateway.scripts.clear(executing?.scriptsSinceFlush)
       return OK
     },
   },
@@ -75,15 +74,23 @@ export function scriptCommands(find: Find): readonly CommandSpec[] {
       summary: 'Manages the scripts that EVALSHA runs.',
       run: runSubcommand('script', SUBCOMMANDS),
       // In MULTI, load the script now: SCRIPT LOAD runs after the commit, too late for EVALSHA.
-      whenQueued: ({ gateway }, [name, source, ...more]) => {
-        const isLoad = nameOf(name!) === 'load' && source !== undefined && more.length === 0
+      whenQueued: ({ gateway, transaction }, [name, ...args]) => {
+        const [source] = args
+        if (nameOf(name!) === 'flush' && isFlushMode(args))
+          transaction!.scriptsSinceFlush = new Set()
+        const isLoad = nameOf(name!) === 'load' && source !== undefined && args.length === 1
         if (isLoad && gateway.scriptRunner.check(source) === undefined) {
-          gateway.scripts.add(source, 'load')
+          const sha1 = gateway.scripts.add(source, 'load')
+          transaction!.scriptsSinceFlush?.add(sha1)
         }
         return undefined
       },
     },
   ]
+}
+
+function isFlushMode(modes: readonly Buffer[]): boolean {
+  return modes.length <= 1 && /^(?:a?sync)?$/i.test(modes.join(''))
 }
 
 /** Finds a script by the first argument, which is its source or its SHA-1. */
@@ -97,7 +104,10 @@ const fromSource: FindSource = ({ gateway }, source) => ({
 const fromCache: FindSource = ({ gateway }, name) => {
   const sha1 = nameOf(name)
   const source = gateway.scripts.get(sha1)
-  if (source !== undefined) return { source, sha1 }
+  return source === undefined ? noScript() : { source, sha1 }
+}
+
+function noScript(): never {
   throw new ReplyError('NOSCRIPT No matching script. Please use EVAL.')
 }
 
@@ -146,6 +156,15 @@ function evaluating(name: string, since: string, find: Find, findSource: FindSou
       // SCRIPT FLUSH may have removed the script since the command began.
       const source = caller.gateway.scripts.get(nameOf(withoutKeyspace(given!)))
       return source && [Buffer.from(plain), Buffer.concat([prefixOf(given!), source]), ...rest]
+    },
+    whenQueued: ({ transaction }, [first]) => {
+      const known = transaction!.scriptsSinceFlush
+      if (known === undefined) return undefined
+      const given = withoutKeyspace(first!)
+      if (findSource === fromSource) known.add(sha1Of(given))
+      else if (!known.has(nameOf(given)))
+        return new Command({ ...command, multiKey: noScript, run: noScript })
+      return undefined
     },
     multiKey: start,
     run: (session, args) => {
