@@ -139,8 +139,8 @@ export class ScriptState {
     const [result, names] = [lua.at(-1), lua.at(NAMES)]
     if (isDone) return readReply(lua.heap, result, names, this.host.version)
     const failure = readFailure(lua.heap, result, names, script.sha1)
-    // Lua errors have no codes, so only the text shows that memory ran out.
-    return failure.includes('not enough memory')
+    // Lua errors have no codes, so only the end of the message shows that memory ran out.
+    return failure.includes('not enough memory script: ')
       ? new NodeRefusal(failure)
       : new ScriptFailure(failure)
   }
