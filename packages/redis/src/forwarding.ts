@@ -60,9 +60,11 @@ export interface Origin {
   readonly maxValueBytes: number
   /**
    * The number of subscribers of each channel. Absent if no script seems to publish, or if there
-   * are more than `CHANNELS_MAX` channels.
+   * are more than `CHANNELS_MAX` channels or patterns.
    */
   readonly channels?: Counts | undefined
+  /** The same for patterns. Earlier releases neither send nor read this field. */
+  readonly patterns?: Counts | undefined
   /** The client's datacenter, if it is at LOCAL_QUORUM. Earlier releases ignore this field. */
   readonly datacenter?: string | undefined
 }
@@ -109,15 +111,18 @@ export function forward(
   if (!commands.every((words) => words !== undefined)) return undefined
   const pops = commands.some(isPop) || (isTransaction && readsAndRemoves(commands))
   if (pops && !isFar(caller, keys)) return undefined
-  const channels = commands.some(mayPublish) ? gateway.channels.counts(CHANNELS_MAX) : undefined
-  const named = [...watched, ...(channels ?? [])].map(([name]) => name)
+  const patterns = commands.some(mayPublish)
+    ? gateway.channels.patternCounts(CHANNELS_MAX)
+    : undefined
+  const channels = patterns && gateway.channels.counts(CHANNELS_MAX)
+  const named = [...watched, ...(channels ?? []), ...(patterns ?? [])].map(([name]) => name)
   const bytes = forwardedBytes(commands.flat()) + forwardedBytes(named)
   if (bytes > FORWARDED_BYTES_MAX) return undefined
   const { valueBytesMax } = gateway.node.settings
   const datacenter = gateway.keyService.datacenterAt(level)
   const origin: Origin = {
     maxValueBytes: valueBytesMax,
-    ...(channels && { channels }),
+    ...(channels && { channels, patterns }),
     ...(datacenter !== undefined && { datacenter }),
   }
   const { forwarded } = gateway.node.keyspaceRules

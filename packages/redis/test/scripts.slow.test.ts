@@ -170,6 +170,34 @@ describe('resp: scripts', () => {
     })
   })
 
+  test.each([false, true])(
+    "resp: a script's PUBLISH counts patterns; forwarded: %s",
+    async (isFar) => {
+      await withCluster({ nodes: 3, seed: 4 }, async (cluster) => {
+        const [client, listener] = [await RespClient.dial(cluster), await RespClient.dial(cluster)]
+        if (isFar) partsOf(cluster, 0).serial.isContended = () => true
+        await expectAnswers(cluster, listener, [['PSUBSCRIBE n*', ['psubscribe', 'n*', 1]]])
+        const publish = "redis.call('incr','n')return(redis.call('publish',ARGV[1],1))"
+        await expectAnswers(cluster, client, [
+          [`EVAL ${publish} 1 n news`, 1],
+          [`EVAL ${publish} 1 n other`, 0],
+        ])
+      })
+    },
+  )
+
+  test("resp: a script's own error about memory does not abort its MULTI", async () => {
+    await withCluster({ nodes: 1, seed: 4 }, async (cluster) => {
+      const client = await RespClient.dial(cluster)
+      await expectAnswers(cluster, client, [
+        ['MULTI', 'OK'],
+        ['INCR n', 'QUEUED'],
+      ])
+      await cluster.run(client.ask('EVAL', "error('not enough memory for this job')", 0))
+      await expectAnswers(cluster, client, [['EXEC', [1, expect.any(Error)]]])
+    })
+  })
+
   test('resp: scripts that scan all keys, and other commands that are not transactional', async () => {
     await withCluster({ nodes: 3, seed: 5 }, async (cluster) => {
       const client = await RespClient.dial(cluster)

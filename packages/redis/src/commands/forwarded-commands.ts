@@ -1,5 +1,6 @@
 import { epochIn, type TransactionKeys } from '@cassiopeia/kv'
 import { CassioError, ConsistencyLevel, invariant, VALUE_BYTES_MAX } from '@cassiopeia/protocol'
+import { Glob } from '../arguments/glob'
 import type { Caller, MultiKeyOperation } from '../command'
 import {
   type ForwardedAnswer,
@@ -62,9 +63,12 @@ async function execute(
   const { commands, watched, isTransaction, version, login: given, origin } = passed
   const login = gateway.node.access.forwardedLogin(given)
   let lacksChannels = false
+  let globs: (readonly [Glob, number])[] | undefined
   const subscribersOf = (channel: Buffer): number => {
     lacksChannels ||= origin!.channels === undefined
-    return origin!.channels?.find(([name]) => name.equals(channel))?.[1] ?? 0
+    globs ??= (origin!.patterns ?? []).map(([name, count]) => [new Glob(name), count])
+    const named = origin!.channels?.find(([name]) => name.equals(channel))?.[1] ?? 0
+    return globs.reduce((sum, [glob, count]) => sum + (glob.matches(channel) ? count : 0), named)
   }
   const here: Caller = { gateway, version, isForwarded: true, login }
   const caller = origin === undefined ? here : { ...here, subscribersOf }
@@ -163,7 +167,7 @@ function declined(why: string): CassioError {
 
 function parseParams(params: unknown): ForwardedCommands {
   const { commands, watched, version, origin } = (params ?? {}) as Partial<ForwardedCommands>
-  const channels = origin?.channels ?? []
+  const counts = [origin?.channels ?? [], origin?.patterns ?? []]
   const isValid =
     Array.isArray(commands) &&
     commands.every(
@@ -175,8 +179,8 @@ function parseParams(params: unknown): ForwardedCommands {
     (version === 2 || version === 3) &&
     origin !== null &&
     ['undefined', 'string'].includes(typeof origin?.datacenter) &&
-    Array.isArray(channels) &&
-    channels.every((each) => Buffer.isBuffer(each?.[0]) && Number.isSafeInteger(each[1]))
+    counts.every(Array.isArray) &&
+    counts.flat().every((each) => Buffer.isBuffer(each?.[0]) && Number.isSafeInteger(each[1]))
   if (isValid) return params as ForwardedCommands
   throw new CassioError('CASSIO_INVALID', 'another node has sent malformed commands')
 }

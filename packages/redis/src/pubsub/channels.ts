@@ -215,7 +215,25 @@ export class Channels {
     return [...this.byName].map(([name, { size }]) => [Buffer.from(name, 'latin1'), size])
   }
 
-  countOf(channel: Buffer): number {
+  /** As `counts`, for patterns. */
+  patternCounts(max: number): ReturnType<Channels['counts']> {
+    if (this.patterns.size > max) return undefined
+    return [...this.patterns].map(([name, each]) => [
+      Buffer.from(name, 'latin1'),
+      each.subscribers.size,
+    ])
+  }
+
+  /** Counts the subscriptions to a channel, and to the patterns that match it. */
+  receiversOf(channel: Buffer): number {
+    let count = this.countOf(channel)
+    for (const { glob, subscribers } of this.patterns.values()) {
+      if (glob.matches(channel)) count += subscribers.size
+    }
+    return count
+  }
+
+  private countOf(channel: Buffer): number {
     return this.byName.get(channel.toString('latin1'))?.size ?? 0
   }
 

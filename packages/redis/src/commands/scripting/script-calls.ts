@@ -167,7 +167,7 @@ const OWN_COMMANDS: Readonly<Record<string, OwnCommand>> = Object.freeze({
   publish: (keys, { gateway, subscribersOf }, [channel, message]) => {
     checkChannelSize(channel!)
     keys.publish(channel!, message!)
-    return subscribersOf?.(channel!) ?? gateway.channels.countOf(channel!)
+    return subscribersOf?.(channel!) ?? gateway.channels.receiversOf(channel!)
   },
   time: (_keys, { gateway }) => timeOf(gateway.planContext),
 })
