@@ -49,6 +49,7 @@ export class RespConnection
     SessionLoginOwner
 {
   declare transaction: Transaction | undefined
+  declare executing: Transaction | undefined
   closed = false
   /** Whether the client has closed its sending side, or the connection has ended. */
   isInputEnded = false

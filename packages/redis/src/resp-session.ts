@@ -17,6 +17,7 @@ export interface RespSession extends ConnectedClient {
   readonly hasGivenUp: boolean
   readonly tlsRefusal: ReplyError | undefined
   transaction: OpenMulti | undefined
+  executing: OpenMulti | undefined
   refuseAnonymous(text: string): ReplyError
   push(reply: Reply): void
   reset(): void
@@ -27,6 +28,8 @@ export interface RespSession extends ConnectedClient {
 export interface OpenMulti {
   readonly isAborted: boolean
   readonly commandCount: number
+  readonly sent: ReadonlyMap<Buffer, Promise<number>> | undefined
+  scriptsSinceFlush: Set<string> | undefined
   level: ConsistencyCode | undefined
   keyspace: ClientKeyspace
   run(session: RespSession, watched: ReadonlyMap<string, string>): Promise<Reply>
