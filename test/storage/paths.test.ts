@@ -2,6 +2,7 @@ import {
   mkdirSync,
   mkdtempSync,
   readdirSync,
+  readFileSync,
   renameSync,
   rmdirSync,
   rmSync,
@@ -103,30 +104,54 @@ test('a store without the folder of its log is refused, unless a copy may have l
   expect(await keysIn(second)).toEqual(['key'])
 })
 
-test('salvage takes no deleted key from a segment that is only kept for its values', async () => {
-  const store = await openStore({ directory: first }, ports)
-  const keys = Array.from({ length: 2_000 }, (_, i) => `deleted-${i}`)
-  await store.batch(keys.map((key) => ({ type: 'set', key, value: 'value' })))
-  await store.set('large', Buffer.alloc(5_000_000))
-  await store.flush()
-  await store.batch(keys.map((key) => ({ type: 'del', key })))
-  await store.flush()
-  // A merge in the background purges the tombstones. `compact` would move the large value too.
-  await until('the merge', () => readdirSync(join(first, 'tables')).length === 1)
-  await store.close()
-  expect(readdirSync(join(first, 'commit-log'))).toHaveLength(1)
-  unlinkSync(join(first, 'MANIFEST'))
-  // A crash at the start of a flush leaves such a table. It does not mean that values were lost.
-  writeFileSync(join(first, 'tables', '0000000000009999.table'), '')
-  await loadSalvage().salvageStore(real.disk, {
-    directory: first,
-    partitions: 1,
-    featureLevel: 0,
-    partitionOf: () => 0,
-    isWanted: () => true,
-    isManifestLost: true,
-    withSetAside: false,
-    wallMs: 1,
+describe('salvage takes no deleted key from a segment that is only kept for its values', () => {
+  const deleted = Array.from({ length: 2_000 }, (_, i) => `deleted-${i}`)
+  const live = ['large', ...Array.from({ length: 2_000 }, (_, i) => `live-${i}`)].sort()
+  const filesIn = (folder: string) =>
+    readdirSync(join(first, folder)).map((name) => join(first, folder, name))
+  const addEmptyTable = (number: string) =>
+    writeFileSync(join(first, 'tables', `${number.padStart(16, '0')}.table`), '')
+  const flipByte = (path: string, share: number) => {
+    const bytes = readFileSync(path)
+    bytes[Math.floor(bytes.length * share)]! ^= 1
+    writeFileSync(path, bytes)
+  }
+  const setAside = () => {
+    for (const path of [...filesIn('tables'), ...filesIn('commit-log')]) {
+      renameSync(path, `${path}.damaged-1`)
+    }
+  }
+
+  test.each([
+    ['the last table is unfinished', () => addEmptyTable('9999')],
+    ['an earlier table is unfinished', () => addEmptyTable('0')],
+    ['a block is damaged, and its keys are recovered', () => flipByte(filesIn('tables')[0]!, 0.5)],
+    ['the files were set aside', setAside],
+  ])('%s', async (_, harm) => {
+    const store = await openStore({ directory: first }, ports)
+    await store.batch([...deleted, ...live].map((key) => ({ type: 'set', key, value: 'value' })))
+    await store.set('large', Buffer.alloc(5_000_000))
+    await store.flush()
+    await store.batch(deleted.map((key) => ({ type: 'del', key })))
+    await store.flush()
+    // A merge in the background purges the tombstones. `compact` would move the large value too.
+    await until('the merge', () => filesIn('tables').length === 1)
+    await store.close()
+    expect(filesIn('commit-log')).toHaveLength(1)
+    unlinkSync(join(first, 'MANIFEST'))
+    harm()
+    await loadSalvage().salvageStore(real.disk, {
+      directory: first,
+      partitions: 1,
+      featureLevel: 0,
+      partitionOf: () => 0,
+      isWanted: () => true,
+      isManifestLost: true,
+      withSetAside: true,
+      wallMs: 1,
+    })
+    const keys = await keysIn(first)
+    expect(keys.length).toBe(live.length)
+    expect(keys).toEqual(live)
   })
-  expect(await keysIn(first)).toEqual(['large'])
 })

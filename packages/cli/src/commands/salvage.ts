@@ -11,8 +11,9 @@ export interface SalvageFlags {
 
 const CAVEATS = [
   'May be missing: the writes in damaged or missing files, and in SSTables that were deleted.',
-  'May have come back: deleted or overwritten values, if their newer version is missing, or if',
-  'compaction had not yet removed their SSTable. Purged keyspaces stay away.',
+  'May have come back: deleted or overwritten values, if their newer version is missing, if',
+  'compaction had not yet removed their SSTable, or if an old log segment had to stand in for',
+  'a damaged or missing SSTable. Purged keyspaces stay away.',
 ]
 
 export async function runSalvage(directory: string, flags: SalvageFlags, io: Io): Promise<number> {

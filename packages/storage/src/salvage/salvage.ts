@@ -65,6 +65,14 @@ interface StoreFile {
   readonly suffix: string
 }
 
+/** The keys between two readable cells of a table, where damage may have destroyed values. */
+interface Gap {
+  readonly after: Position
+  readonly before: Position
+}
+
+const START: Position = { partition: -1, key: Buffer.alloc(0) }
+const END: Position = { partition: Infinity, key: Buffer.alloc(0) }
 const FILE_NAME = /^(\d{16})\.(log|table|values)(\.damaged-\d+)?$/
 /** New tables have format 1, which every feature level reads. Compaction rewrites them. */
 export const TABLES = {
@@ -131,11 +139,11 @@ class Salvage {
   private readonly infos: TableInfo[] = []
   private readonly output: JobOutput
   private readonly byOwnPath = new Map<string, StoreFile[]>()
-  /** The latest segment to which one of the store's tables refers. */
-  private flushedSegment = 0
-  private hasDamagedTable = false
-  /** Whether the latest table lacks its footer, as after a crash during a flush or a merge. */
-  private endsUnfinished = false
+  /** By the suffix of the files: the latest segment to which a finished table refers. */
+  private readonly flushedSegments = new Map<string, number>()
+  private readonly gaps: Gap[] = []
+  /** Whether a table lacks its footer, as after a crash during a flush or a merge. */
+  private hasUnfinished = false
 
   constructor(
     private readonly disk: Disk,
@@ -206,19 +214,26 @@ class Salvage {
       })
       .sort((a, b) => comparePositions(a, b) || reconcile(b.cell, 0, a.cell, 0))
     const newest = sorted.filter((each, i) => i === 0 || comparePositions(sorted[i - 1]!, each) < 0)
-    // A crash may have interrupted the flush before its tables of tombstones and local partitions.
-    const isWrittenLater = ({ cell, partition }: FoundCell) =>
-      isTombstone(cell, 0) || (this.endsUnfinished && partition >= FIRST_LOCAL_PARTITION)
-    const needed = this.isInTables(file) ? newest.filter(isWrittenLater) : newest
+    const isFlushed = file.number <= (this.flushedSegments.get(file.suffix) ?? 0)
+    const needed = isFlushed ? this.notInTables(newest) : newest
     await this.copy(needed.filter((each) => this.count(each)))
   }
 
   /**
-   * Whether intact tables have the values of a segment, except those that were deleted since. No
-   * header shows this if the later segments were flushed and removed too.
+   * Returns those of a flushed segment's sorted cells that the tables may have lost. Any other cell
+   * that they lack was deleted since. No header shows that a segment was flushed if the later
+   * segments were flushed and removed too.
    */
-  private isInTables({ number, suffix }: StoreFile): boolean {
-    return suffix === '' && number <= this.flushedSegment && !this.hasDamagedTable
+  private notInTables(cells: readonly (FoundCell & Position)[]): FoundCell[] {
+    const gaps = this.gaps.sort((a, b) => comparePositions(a.after, b.after))
+    let at = 0
+    return cells.filter((found) => {
+      while (at < gaps.length && comparePositions(gaps[at]!.before, found) <= 0) at += 1
+      if (at < gaps.length && comparePositions(gaps[at]!.after, found) < 0) return true
+      // A crash may have interrupted the flush before its tables of tombstones and local partitions.
+      const isLocal = found.partition >= FIRST_LOCAL_PARTITION
+      return isTombstone(found.cell, 0) || (this.hasUnfinished && isLocal)
+    })
   }
 
   private async takeTable(file: StoreFile, bytes: Buffer): Promise<void> {
@@ -226,29 +241,39 @@ class Salvage {
     const damage = { path: file.path, bytes: 0, values: 0 }
     const uses = new Map<number, number>()
     const cells: FoundCell[] = []
+    /** The indexes in `cells` before which something is unreadable. */
+    const breaks = new Set<number>()
     let isListable = file.suffix === ''
+    let flushed = this.flushedSegments.get(file.suffix) ?? 0
     for (const found of scrapeTable(bytes)) {
-      if (typeof found === 'number') damage.bytes += found
-      else if (!this.count(found)) isListable = false
+      if (typeof found === 'number') {
+        damage.bytes += found
+        breaks.add(cells.length)
+      } else if (!this.count(found)) isListable = false
       else if (!isReference(found.cell, 0)) cells.push(found)
-      else if ((await this.resolve(found.cell, file.suffix === '')) === undefined)
-        damage.values += 1
       else {
         const { file: id, bytes: size } = locationOf(found.cell, 0)
-        uses.set(id, (uses.get(id) ?? 0) + size)
-        cells.push(found)
+        flushed = Math.max(flushed, segmentOf(id) ?? 0)
+        if ((await this.resolve(found.cell, file.suffix === '')) === undefined) {
+          damage.values += 1
+          breaks.add(cells.length)
+        } else {
+          uses.set(id, (uses.get(id) ?? 0) + size)
+          cells.push(found)
+        }
       }
     }
     this.report.tables += 1
     this.report.cells -= damage.values
     const isDamaged = footer === undefined || damage.bytes + damage.values > 0
     if (isDamaged) this.report.damaged.push(damage)
-    const isUnfinished = footer === undefined && file.suffix === ''
-    // If a finished table follows one without a footer, the footer was probably lost later.
-    if (!isUnfinished) this.hasDamagedTable ||= isDamaged || this.endsUnfinished
-    this.endsUnfinished = isUnfinished
-    for (const id of file.suffix === '' && !isUnfinished ? uses.keys() : []) {
-      this.flushedSegment = Math.max(this.flushedSegment, segmentOf(id) ?? 0)
+    if (footer === undefined) {
+      this.hasUnfinished = true
+      // The cells that an unfinished table lacks at its end are still in its sources.
+      breaks.delete(cells.length)
+    } else this.flushedSegments.set(file.suffix, flushed)
+    if (footer?.kind !== TableKind.tombstones && footer?.cells !== cells.length) {
+      for (const at of breaks) this.gaps.push(gapBetween(cells[at - 1], cells[at]))
     }
     const isSame = footer?.number === file.number && footer.bytes === bytes.length
     if (isDamaged || !isListable || !isSame || footer.cells !== cells.length)
@@ -367,4 +392,8 @@ class Salvage {
 
 function positionOf({ partition, cell }: FoundCell): Position {
   return { partition, key: Buffer.from(cellKey(cell, 0)) }
+}
+
+function gapBetween(previous: FoundCell | undefined, next: FoundCell | undefined): Gap {
+  return { after: previous ? positionOf(previous) : START, before: next ? positionOf(next) : END }
 }
