@@ -206,7 +206,12 @@ export class Lifecycle {
       else await stamper.close()
     } finally {
       await parts.identity.diskMark.flush(this.failed ? undefined : parts.identity.generation)
-      await parts.store.close()
+      const hasFailed = this.failed
+      await parts.store.close().catch((error: unknown) => {
+        // The node's first failure remains the reason why it stops.
+        if (!hasFailed) throw error
+        logger.error('the store did not close cleanly', { error: (error as Error).message })
+      })
       if (spansSent !== undefined) await spansSent
     }
     logger.info('stopped', {})

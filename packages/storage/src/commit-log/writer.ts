@@ -94,6 +94,8 @@ export class LogWriter {
   /** Whether the last attempt to create a segment failed, and may have left a file behind. */
   private halfMade = false
   private syncTimer: Timer | undefined
+  /** The sync that `halt` has started. */
+  private lastSync: Promise<void> | undefined
   /** Unfinished periodic syncs. With more than one the disk is an interval behind: writes wait. */
   private periodicSyncs = 0
   private readonly inline: InlineWrites
@@ -338,8 +340,9 @@ export class LogWriter {
     this.cancelSync()
     const { current } = this
     if (this.settings.sync === 'group' || current === undefined) return
-    // The store has already reported that it has failed.
-    if (current.durableBytes < current.bytes) current.sync().catch(() => {})
+    if (current.durableBytes < current.bytes) this.lastSync = current.sync()
+    // `abandon` reports a failure.
+    this.lastSync?.catch(() => {})
   }
 
   private cancelSync(): void {
@@ -347,10 +350,11 @@ export class LogWriter {
     this.syncTimer = undefined
   }
 
-  /** Closes the file without a further sync. */
+  /** Closes the file without a further sync. Rejects if the sync of `halt` has failed. */
   async abandon(): Promise<void> {
     this.cancelSync()
     await this.current?.close()
+    await this.lastSync
   }
 
   private mustRoll(forceRoll: boolean): boolean {

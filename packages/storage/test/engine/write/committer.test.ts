@@ -29,6 +29,32 @@ test.each(['periodic', 'none'] as const)(
   },
 )
 
+test('committer: the last sync of a failed store fails too: close rejects, and unlocks', async () => {
+  const { sim, node } = simulate(1)
+  const plain = recordingDisk(node.ports.disk, [])
+  let isBroken = false
+  const open: typeof plain.open = async (path, mode) => {
+    const file = await plain.open(path, mode)
+    return { ...file, sync: () => (isBroken ? Promise.reject(new Error('no sync')) : file.sync()) }
+  }
+  const disk = { ...plain, open }
+  await sim.run(async () => {
+    const store = await openStore({ directory, sync: 'none' }, { ...node.ports, disk })
+    await store.set('before', 'a')
+    disk.rename = () => sim.sleep(300).then(() => Promise.reject(new Error('no rename')))
+    const flushed = store.flush().catch(() => {})
+    await sim.sleep(100)
+    await store.set('during', 'b')
+    isBroken = true
+    await flushed
+    await expect(store.close()).rejects.toMatchObject({
+      code: 'CASSIO_STORAGE',
+      message: expect.stringContaining('no sync'),
+    })
+    await (await openStore({ directory }, node.ports)).close()
+  })
+})
+
 test('committer: a quota refuses the first batch again and again: one segment is made', async () => {
   const { sim, node } = simulate(1)
   const plain = recordingDisk(node.ports.disk, [])
