@@ -222,7 +222,7 @@ class NodeDiskFile implements DiskFile {
     return this.change('write', async () => {
       let rest = buffers.filter((buffer) => buffer.length > 0)
       while (rest.length > 0) {
-        const bytesWritten = await fs.writev(this.descriptor, rest, this.position)
+        const bytesWritten = await fs.writev(this.descriptor, oneWrite(rest), this.position)
         // If a regular file accepts no bytes without an error, this loop would never end.
         if (bytesWritten === 0) throw systemError('EIO', 'write', this.path)
         this.position += bytesWritten
@@ -236,7 +236,7 @@ class NodeDiskFile implements DiskFile {
     this.guard?.()
     let rest = buffers.filter((buffer) => buffer.length > 0)
     while (rest.length > 0) {
-      const bytesWritten = writevSync(this.descriptor, rest, this.position)
+      const bytesWritten = writevSync(this.descriptor, oneWrite(rest), this.position)
       if (bytesWritten === 0) throw systemError('EIO', 'write', this.path)
       this.position += bytesWritten
       rest = skipBytes(rest, bytesWritten)
@@ -361,6 +361,19 @@ function zeros(length: number): Buffer[] {
   const buffers: Buffer[] = []
   for (let left = length; left > 0 && buffers.length < ZEROS_MAX; left -= ZEROS.length) {
     buffers.push(ZEROS.subarray(0, Math.min(left, ZEROS.length)))
+  }
+  return buffers
+}
+
+/** Limits one `writev`, because Node.js returns the count of written bytes as an int32. */
+const WRITE_BYTES_MAX = 2 ** 30
+
+/** Returns as much of the start of `buffers` as one write may take. */
+function oneWrite(buffers: Buffer[]): Buffer[] {
+  for (let index = 0, left = WRITE_BYTES_MAX; index < buffers.length; index += 1) {
+    const buffer = buffers[index]!
+    if (buffer.length > left) return [...buffers.slice(0, index), buffer.subarray(0, left)]
+    left -= buffer.length
   }
   return buffers
 }

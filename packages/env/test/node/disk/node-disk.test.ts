@@ -41,6 +41,34 @@ describe('node disk', () => {
     await file.close()
   })
 
+  it('node disk: an append of more than 2 GiB: no write is too large for its count', async () => {
+    const file = await new NodeDisk().open(join(makeTemporary(), 'log'), 'create')
+    let end = 0
+    const write = (_: number, buffers: Buffer[], position: number) => {
+      const bytes = buffers.reduce((sum, { length }) => sum + length, 0)
+      expect([position, bytes < 2 ** 31]).toEqual([end, true])
+      end += bytes
+      return bytes
+    }
+    const fs = require('node:fs')
+    const spies = [
+      jest.spyOn(fs, 'writevSync').mockImplementation(write as never),
+      jest.spyOn(fs, 'writev').mockImplementation(((...args: Parameters<typeof write>) => {
+        const done = args.at(-1) as unknown as (error: null, bytes: number) => void
+        done(null, write(...args))
+      }) as never),
+    ]
+    try {
+      const buffers = new Array<Buffer>(300).fill(Buffer.alloc(10_000_000))
+      await file.append(buffers)
+      file.appendSync!(buffers)
+      expect(end).toBe(6_000_000_000)
+    } finally {
+      for (const spy of spies) spy.mockRestore()
+      await file.close()
+    }
+  })
+
   const sharedMemory = '/dev/shm'
   const hasTwo = testIf(
     !IS_WINDOWS &&
