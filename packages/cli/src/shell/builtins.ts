@@ -72,10 +72,8 @@ export const BUILTINS: readonly Builtin[] = Object.freeze([
     summary: 'show or set the keyspace of later verbs on keys',
     choices: (keyspaces) => keyspaces,
     async run(session, [name], stop) {
-      if (name !== undefined) {
-        await session.checkKeyspace(name, stop)
-        session.keyspace = name === DEFAULT_KEYSPACE ? undefined : name
-      }
+      // The session has already switched to the keyspace.
+      if (name !== undefined) await session.checkKeyspace(name, stop)
       session.write(`${session.keyspace ?? DEFAULT_KEYSPACE}\n`)
       return false
     },

@@ -60,7 +60,7 @@ export class Session {
   constructor(private readonly options: SessionOptions) {
     this.progress = new ProgressLine(options.io.errors, options.monotonicMs)
     this.consistency = options.consistency
-    this.keyspace = options.keyspace === DEFAULT_KEYSPACE ? undefined : options.keyspace
+    this.use(options.keyspace)
     this.interactive = options.interactive
     this.timing = options.interactive
   }
@@ -77,10 +77,13 @@ export class Session {
     try {
       const words = splitWords(line)
       if (words.length === 0) return 'done'
+      const builtin = findBuiltin(words)
+      // The keyspace changes before anything is checked. Scripts and pastes continue after an
+      // error, so their next lines must fail rather than use the previous keyspace.
+      if (builtin?.name === 'keyspace' && words.length > 1) this.use(String(words[1]!.value))
       // For `SELECT …;` the advice on the verb helps more than that on the semicolon.
       const isForeign = foreignWord(String(words[0]!.value)) !== undefined
       if (script === undefined && !isForeign) checkTyped(line, words.at(-1)!)
-      const builtin = findBuiltin(words)
       if (builtin !== undefined) {
         return (await builtin.run(this, textWords(builtin, words), stop)) ? 'quit' : 'done'
       }
@@ -99,10 +102,7 @@ export class Session {
   }
 
   async checkKeyspace(name: string, signal: AbortSignal): Promise<void> {
-    const { client, timeoutMs, interactive } = this.options
-    // A script switches to the keyspace before the name is checked. Scripts continue after an
-    // error, so after a wrong name the next lines must fail rather than use the previous keyspace.
-    if (!interactive) this.keyspace = name
+    const { client, timeoutMs } = this.options
     if (name === '') throw invalid('the name of the keyspace is empty')
     if (name === DEFAULT_KEYSPACE) return
     await this.options.connected
@@ -115,6 +115,10 @@ export class Session {
 
   write(bytes: string | Buffer): void {
     this.options.io.output.write(bytes)
+  }
+
+  private use(keyspace: string | undefined): void {
+    this.keyspace = keyspace === DEFAULT_KEYSPACE ? undefined : keyspace
   }
 
   private host(): VerbHost {

@@ -119,6 +119,20 @@ describe('repl: on a terminal', () => {
     expect(person.client.calls.map(([name]) => name)).toEqual(['set', 'getEntry'])
   })
 
+  test.each(['shpo', 'shop;', 'my shop'])(
+    'keyspace %s fails: the rest of a paste leaves the former keyspace alone, even if it is late',
+    async (name) => {
+      const person = new Person()
+      person.type(`set a 1\rkeyspace ${name}\rdel a\r`)
+      await person.sees('error')
+      await person.sees('> ')
+      person.type('del a\rkeyspace default\rget a\rquit\r')
+      await person.done
+      expect(person.client.stored.size).toBe(1)
+      await person.sees('"1"')
+    },
+  )
+
   test('a line that was begun while a command ran: continues at its end', async () => {
     const person = new Person()
     person.type('set a 1\rset b ')
