@@ -218,6 +218,9 @@ check_join() {
 #   with_setting NAME VALUE [EXCLUDED...] < FILE
 with_setting() {
   LC_ALL=C awk -v names=" $1 ${*:3} " -v line="$1: '$2'" '
+    # A line of YAML would make a file in JSON invalid.
+    !begun && /^(\357\273\277)?(---)?[ \t]*[{]/ { json = 1; exit }
+    /^[^#]*:/ { begun = 1 }
     # A setting lasts until the next name, which may have capitals, quotes or a byte-order mark.
     match($0, /^[^ \t#{-][^:#{]*:/) {
       name = tolower(substr($0, 1, RLENGTH))
@@ -226,7 +229,8 @@ with_setting() {
       if (inside && !found++) print line
     }
     !inside || /^(#|\r?$)/ { print }
-    END { if (!found) print line }'
+    END { if (json) exit 1; if (!found) print line }' ||
+    fail "$SETTINGS is in JSON, which this script cannot edit: set $1 there yourself, or write the file in YAML"
 }
 
 # Prints the names and values in a settings file, without comments, quotes and the marks of lists.
@@ -249,9 +253,27 @@ $SETTINGS and $DATA stay as they are"
       fi
     fi
   fi
-  if [[ -n $secret_file ]]; then put "$secret_file" "$SECRET" 640 cassiopeia; fi
+  if [[ -n $secret_file ]]; then write_secret; fi
   if [[ $add == true ]]; then write_setting add true; fi
   if [[ -n $cores ]]; then write_cores; fi
+}
+
+has_terminal() { [[ -t 0 ]]; }
+
+# Another secret cuts a member off from its cluster. It is not refused, as the node may have started with a wrong one.
+write_secret() {
+  local answer former
+  if [[ -f $SECRET ]] && has_data && ! "${as_root[@]}" cmp -s "$secret_file" "$SECRET"; then
+    former="$SECRET.before-$(date +%s)"
+    say "warning: this node has data and another secret; with the new one it cannot reach nodes that have the old one"
+    if [[ $dry_run == false ]] && has_terminal; then
+      read -r -p 'Replace the secret? [y/N] ' answer || true
+      [[ $answer == [yY]* ]] || fail "$SECRET stays as it is"
+    fi
+    say "the old secret is kept as $former"
+    put "$SECRET" "$former" 600 root
+  fi
+  put "$secret_file" "$SECRET" 640 cassiopeia
 }
 
 # Sets what a node may change even if it has data.

@@ -141,3 +141,43 @@ testOnUnix('bash')('ubuntu_init: a node with data: only other members are refuse
   expect(run('127.0.0.1:9000').status).toBe(0)
   expect(run('127.0.0.1:9000,a:1').stderr).toContain('this node has data of a cluster already')
 })
+
+/** Runs the script's `write_settings` on temporary files, and prints them afterwards. */
+function writeSettings(setUp: string, input = '') {
+  const [functions] = read('scripts/ubuntu_init.sh').split('# ---- What is asked')
+  const script = `work="$(mktemp -d)"; trap 'cat "$work"/etc/*; rm -r "$work"' EXIT
+    mkdir "$work/etc"
+    ${functions!.replace(/(SETTINGS|SECRET)=\S+/g, '$1="$work/etc/$1"')}
+    as_root=(env)
+    put() { cp "$1" "$2"; }
+    ${setUp}
+    write_settings`
+  return spawnSync('bash', ['-c', script], { input, encoding: 'utf8' })
+}
+
+testOnUnix('bash')('ubuntu_init: settings in JSON: are left as they are', () => {
+  const settings = '# Ours\n{\n  "listen": "a:1"\n}\n'
+  const setUp = 'has_data() { false; }; cat > "$SETTINGS"; listen=b:1 members=b:1'
+  expect(writeSettings(setUp, settings)).toMatchObject({
+    status: 1,
+    stdout: settings,
+    stderr: expect.stringContaining('JSON'),
+  })
+})
+
+testOnUnix('bash')(
+  'ubuntu_init: another secret for a node with data: asks, and keeps a copy',
+  () => {
+    const setUp = (secret: string, isTerminal: boolean) => `has_data() { true; }
+    has_terminal() { ${isTerminal}; }
+    secret_file="$work/copy"; echo old > "$SECRET"; echo ${secret} > "$secret_file"`
+    const replaced = { status: 0, stdout: expect.stringMatching(/another secret.*\nnew\nold\n$/s) }
+    expect(writeSettings(setUp('new', true), '\n')).toMatchObject({
+      status: 1,
+      stdout: expect.stringMatching(/\nold\n$/),
+    })
+    expect(writeSettings(setUp('new', true), 'y\n')).toMatchObject(replaced)
+    expect(writeSettings(setUp('new', false))).toMatchObject(replaced)
+    expect(writeSettings(setUp('old', true))).toMatchObject({ status: 0, stdout: 'old\n' })
+  },
+)
