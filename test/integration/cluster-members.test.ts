@@ -71,6 +71,20 @@ describe('processes: members that come and go', () => {
     expect(await pidsIn(data)).toEqual(pids)
   })
 
+  test('cluster add, start: settings that are left out are reported', async () => {
+    const { data, flags } = await placeForCluster(cleanup)
+    const withSecret = { environment: { ...environment, CASSIO_SECRET: 's'.repeat(32) } }
+    const start = ['cluster', 'start', '--detach', ...flags]
+    const stop = ['cluster', 'stop', '--data', data]
+    const first = await cassio([...start, '--nodes', '1', '--sync', 'none'], cleanup, withSecret)
+    expect([first.code, first.stderr]).toEqual([0, expect.not.stringContaining('started with')])
+    const added = await cassio(['cluster', 'add', '--data', data], cleanup, withSecret)
+    expect([added.code, added.stderr]).toEqual([0, expect.stringContaining('started with --sync,')])
+    expect((await run(...stop)).code).toBe(0)
+    expect((await run(...start)).stderr).toContain('was started with --sync and CASSIO_SECRET,')
+    expect((await run(...stop)).code).toBe(0)
+  })
+
   deepTest(
     'node --join, members --add, --drain: it ends by itself, and cannot come back with its data',
     async () => {

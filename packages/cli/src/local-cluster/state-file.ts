@@ -39,6 +39,8 @@ export interface ClusterState {
   readonly cassandra?: boolean
   /** A simulated delay, added to each message between datacenters. */
   readonly latencyMs?: number
+  /** The names of the last full start's settings that a later command has to repeat. */
+  readonly startedWith?: readonly string[] | undefined
   readonly nodes: readonly NodeState[]
 }
 
@@ -169,6 +171,7 @@ export function parseState(text: string): ClusterState | undefined {
     (state.directoryId === undefined || typeof state.directoryId === 'string') &&
     (state.secretFile === null || typeof state.secretFile === 'string') &&
     (state.latencyMs === undefined || isCount(state.latencyMs)) &&
+    Array.isArray(state.startedWith ?? []) &&
     Array.isArray(state.nodes) &&
     state.nodes.length > 0 &&
     state.nodes.every(isNodeState)

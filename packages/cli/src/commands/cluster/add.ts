@@ -18,7 +18,7 @@ import { type Io, say } from '../../process/io'
 import { StopRequest } from '../../process/signals'
 import { withClusterSettings } from '../../settings/node-settings'
 import { parseWholeNumber } from '../flags'
-import { requireAcceptedSecret, stateOf } from './bring-up'
+import { requireAcceptedSecret, stateOf, warnOfOmissions } from './bring-up'
 import { changeMembers } from './change-members'
 import { whileLocked } from './directory'
 import { NODES_MAX, type PlanFlags } from './plan'
@@ -98,6 +98,7 @@ export async function startNodes(
   io: Io,
   limits: { startTimeoutMs: number; signal: AbortSignal },
 ): Promise<{ plan: ClusterPlan; started: readonly number[] }> {
+  warnOfOmissions(plan, state, io)
   const nodeFlags = [...plan.nodeFlags, ...(rack === undefined ? [] : ['--rack', rack])]
   const sites = datacenter && new Map(added.map((port) => [port, datacenter]))
   const grown = { ...plan, ...(sites && { sites }), ports: ascending(...plan.ports, ...added) }

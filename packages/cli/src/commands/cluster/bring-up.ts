@@ -81,12 +81,15 @@ export async function bringUp(
   await requireFreePorts(missing, hasFormed)
   if (!hasFormed) forgetUnformed(flags.data, foundings)
   if (plan.tls) await writeTlsFiles(plan, flags, running.length > 0, io)
+  warnOfOmissions(plan, earlier, io)
+  const settings = running.length > 0 ? {} : { startedWith: settingsToRepeat(plan, io) }
   try {
     const launched = await launch(plan, missing, {
       ...limits,
       hasFormed,
       environment: io.environment,
-      onStarted: (processes) => writeState(flags.data, stateOf(plan, earlier, processes)),
+      onStarted: (processes) =>
+        writeState(flags.data, { ...stateOf(plan, earlier, processes), ...settings }),
       onProgress: (line) => say(io, line),
     })
     for (const failure of launched.failures) say(io, failure)
@@ -105,6 +108,30 @@ export async function bringUp(
     restoreState(flags.data, earlier)
     throw error
   }
+}
+
+/** Returns the names of the settings that apply only to the nodes that this command starts. */
+function settingsToRepeat({ nodeFlags, secretFile }: ClusterPlan, io: Io): string[] {
+  const flags = nodeFlags.filter((word) => word.startsWith('--') && word !== '--log-level')
+  const hasVariable = secretFile === undefined && Boolean(io.environment.CASSIO_SECRET)
+  return hasVariable ? [...flags, 'CASSIO_SECRET'] : flags
+}
+
+/** Warns of settings that were left out. That is not refused, as it is the way to turn them off. */
+export function warnOfOmissions(
+  plan: ClusterPlan,
+  earlier: ClusterState | undefined,
+  io: Io,
+): void {
+  const given = settingsToRepeat(plan, io)
+  if (plan.secretFile !== undefined) given.push('CASSIO_SECRET')
+  const omitted = earlier?.startedWith?.filter((name) => !given.includes(name)) ?? []
+  if (omitted.length === 0) return
+  say(
+    io,
+    `warning: the cluster was started with ${omitted.join(' and ')}, which this command lacks; ` +
+      `the nodes that start now run without ${omitted.length === 1 ? 'it' : 'them'}`,
+  )
 }
 
 /** Plans the cluster. A new one stays on 127.0.0.1 if the system lacks one of its addresses. */
@@ -229,6 +256,7 @@ export function stateOf(
       : {}),
     ...(plan.cassandra ? { cassandra: true } : {}),
     ...(plan.latencyMs ? { latencyMs: plan.latencyMs } : {}),
+    ...(earlier?.startedWith && { startedWith: earlier.startedWith }),
     nodes: plan.ports.map((port) => {
       const identity = started.find((each) => each.port === port)?.identity
       const before = earlier?.nodes.find((node) => node.port === port)?.process

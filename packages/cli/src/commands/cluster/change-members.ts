@@ -1,6 +1,9 @@
+import { shellWord } from '@cassiopeia/env'
 import type { ClusterMember, MembersRequest } from '@cassiopeia/protocol'
 import type { ClusterPlan } from '../../local-cluster/node-arguments'
 import { addressOf } from '../../local-cluster/ports'
+import { readState } from '../../local-cluster/state-file'
+import { isNodeRunning } from '../../local-cluster/stop-processes'
 import { askVoters } from '../../members/ask-voters'
 import { beginChange } from '../../members/begin-change'
 import { followMove } from '../../members/follow-move'
@@ -36,6 +39,10 @@ export async function changeMembers(
     const contact = plan.ports.map(addressOf).join(',')
     say(io, `the move continues; see its progress with: cassio members --contact ${contact}`)
   }
+  const endWatch = watchForStop(plan.directory, (line) => {
+    progress.clear()
+    say(io, line)
+  })
   try {
     await connected
     const begun = await begin(client, requestFor(client.clusterMap().members), signal)
@@ -47,10 +54,32 @@ export async function changeMembers(
     await followMove(client, epoch, { signal }, (move) => progress.show(renderMoveProgress(move)))
     return epoch
   } finally {
+    endWatch()
     signal.removeEventListener('abort', sayMoveContinues)
     progress.clear()
     await client.disconnect()
   }
+}
+
+const WATCH_EVERY_MS = 1_000
+
+/**
+ * Reports once that all nodes have ended. The command keeps waiting, so it outlasts a restart.
+ * @returns a function that ends the watch.
+ */
+export function watchForStop(directory: string, report: (line: string) => void): () => void {
+  const timer = setInterval(() => {
+    try {
+      if (readState(directory)?.nodes.some(isNodeRunning)) return
+    } catch {
+      // An unreadable state file says nothing about the nodes.
+      return
+    }
+    clearInterval(timer)
+    const start = `cassio cluster start --detach --data ${shellWord(directory)}`
+    report(`no node runs in ${directory} any more; waiting up to a minute for: ${start}`)
+  }, WATCH_EVERY_MS)
+  return () => clearInterval(timer)
 }
 
 async function begin(client: VerbClient, requested: MembersRequest, signal: AbortSignal) {
