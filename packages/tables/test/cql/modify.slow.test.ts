@@ -105,3 +105,30 @@ test('writes: levels, frames of batches, expiries and limits', async () => {
     expect(await world.run('SELECT x FROM n')).toEqual([{ x: 2n }])
   })
 })
+
+test("writes: a list's ends come from a clock that is ahead: no new item is lost", async () => {
+  await withTables({ nodes: 2, schema: [ROWS] }, async (world, cluster) => {
+    const [behind, ahead] = [world.newSession([0]), world.newSession([1])]
+    const options = { level: CqlLevel.QUORUM }
+    const run = (text: string, session = behind) => session.run(text, [], options)
+    const set = (k: number, edits: string) => `UPDATE t SET ${edits} WHERE k = ${k} AND c = 0`
+    const listOf = async (k: number) =>
+      (await cluster.run(run(`SELECT l FROM t WHERE k = ${k}`)))[0]!.l as number[]
+    cluster.skewClock(1, 200)
+
+    for (const [k, condition] of ['IF v = null', ''].entries()) {
+      await cluster.run(run(set(k, 'l = [0] + l, l = l + [1]'), ahead))
+      const batch = [
+        `${set(k, 'l = l - [9], l = l + [2, 3], l = [-2, -1] + l')} ${condition}`,
+        set(k, 'l = l - [9], l = l + [4, 5], l = [-4, -3] + l'),
+        set(k, 'l = l + [6], l = [-5] + l'),
+      ]
+      await cluster.run(run(`BEGIN BATCH ${batch.join(';')} APPLY BATCH`))
+      expect(await listOf(k)).toEqual([-5, -4, -3, -2, -1, 0, 1, 2, 3, 4, 5, 6])
+    }
+
+    await cluster.run(run(set(2, 'l = l + [1]'), ahead))
+    await cluster.run(Promise.all([2, 3, 4].map((i) => run(set(2, `l = l - [9], l = l + [${i}]`)))))
+    expect((await listOf(2)).sort()).toEqual([1, 2, 3, 4])
+  })
+})

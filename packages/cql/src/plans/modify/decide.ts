@@ -1,3 +1,4 @@
+import { KeyMap } from '@cassiopeia/protocol'
 import { Work } from '../../common/work'
 import { columnValue, type Row, type RowContent, type RowWrite } from '../../rows'
 import type { Column, Table } from '../../schema'
@@ -17,7 +18,7 @@ import {
   type RowCheck,
   rowName,
 } from './change'
-import { columnNumbered, completeEntries } from './edits'
+import { columnNumbered, completeEntries, type ListEnds } from './edits'
 import { itemsOf } from './operations'
 
 export type ChangeDecision =
@@ -52,11 +53,12 @@ export function decideChange(
   const { table, partitionKey, checks, effects } = change
   if (!checks.every((check) => holds(table, check, found, work))) return shownRows(change, found)
   const writes: RowWrite[] = []
+  const ends: ListEnds = new KeyMap()
   for (const each of effects) {
     const { target, edits } = each
     const isRowRead = edits.length > 0 && target.kind === 'row'
     const content = isRowRead ? found.row(target.clustering)?.content : found.statics
-    const entries = completeEntries(table, each, content, work)
+    const entries = completeEntries(change, each, content, ends, work)
     if (entries.length === 0) continue
     // A conditional change deletes a range or a partition one microsecond below its timestamp, so
     // that a batch can write new rows there, as it can in Cassandra. Such a delete still hides all

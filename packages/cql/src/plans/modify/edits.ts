@@ -1,16 +1,20 @@
-import { KeySet } from '@cassiopeia/protocol'
+import { type KeyMap, KeySet } from '@cassiopeia/protocol'
 import { invalid } from '../../common/errors'
 import type { Work } from '../../common/work'
 import type { Entry, LiveElement, LiveValue, RowContent } from '../../rows'
 import type { Column, Table } from '../../schema'
 import { addNumbers } from '../../terms'
 import { type NativeType, operandCost, type Value } from '../../types'
-import type { Edit, Effects } from './change'
+import { type Edit, type Effects, type PartitionChange, rowName } from './change'
 import { pathsAfter, pathsBefore } from './list-paths'
 import { deletedElement, isString } from './operations'
 
 type ListEdit = Exclude<Edit, { kind: 'increment' | 'add' }>
+type Addition = Extract<Edit, { kind: 'append' | 'prepend' }>
 type Item = Pick<LiveElement, 'path' | 'value'>
+
+/** The outermost path that a request has added so far, for each end of each list. */
+export type ListEnds = KeyMap<Buffer>
 
 /** Whether an edit needs the stored row. An append is only placed more exactly with it. */
 export function needsRow({ kind }: Edit): boolean {
@@ -31,9 +35,10 @@ export function columnNumbered(table: Table, number: number): Column {
  * @throws CqlError if a list lacks an index, or an addition is not possible.
  */
 export function completeEntries(
-  table: Table,
-  { entries: given, edits }: Effects,
+  { table, partitionKey }: Pick<PartitionChange, 'table' | 'partitionKey'>,
+  { target, entries: given, edits }: Effects,
   content: RowContent | undefined,
+  ends: ListEnds,
   work?: Work,
 ): readonly Entry[] {
   if (edits.length === 0) return given
@@ -41,6 +46,7 @@ export function completeEntries(
   const lists = new Map<number, Item[]>()
   const totals = new Map<number, bigint>()
   const sums = new Map<number, Entry & { kind: 'value' }>()
+  let row: string | undefined
   for (const edit of edits) {
     const { column } = edit
     const definition = columnNumbered(table, column)
@@ -54,7 +60,10 @@ export function completeEntries(
       if (value) sums.set(column, { kind: 'value', column, value, expiry: edit.expiry })
     } else {
       const items = lists.get(column) ?? [...((stored as readonly LiveElement[]) ?? [])]
-      lists.set(column, editList(items, edit, entries))
+      row ??= target.kind === 'row' ? rowName(table, target.clustering) : ''
+      const end = `${edit.kind} ${table.number} ${column} ${partitionKey.toString('hex')} ${row}`
+      const placed = 'paths' in edit ? placedAt(end, items, edit, ends) : edit
+      lists.set(column, editList(items, placed, entries))
     }
   }
   for (const [column, total] of totals) {
@@ -77,6 +86,17 @@ function sumOf({ name, type }: Column, stored: Buffer, added: Value, work: Work)
   work.countBytes(stored.length + added.length)
   work.countCost(operandCost(type, stored) + operandCost(type, added))
   return isNumber ? addNumbers(type as NativeType, stored, added) : Buffer.concat([stored, added])
+}
+
+/** Places new items beyond `items`, and beyond those that earlier statements of a batch add. */
+function placedAt(end: string, items: readonly Item[], edit: Addition, ends: ListEnds): Addition {
+  const [beyond, outermost] = edit.kind === 'append' ? [pathsAfter, -1] : [pathsBefore, 0]
+  let { paths } = edit
+  for (const bound of [ends.get(end), items.at(outermost)?.path]) {
+    if (bound !== undefined) paths = beyond(bound, paths)
+  }
+  ends.set(end, paths.at(outermost)!)
+  return { ...edit, paths }
 }
 
 /** Adds the edit's entries, and returns the list as it is afterwards. It may change `items`. */
@@ -102,12 +122,7 @@ function editList(items: Item[], edit: ListEdit, entries: Entry[]): Item[] {
     }
     return items
   }
-  const { kind, values, expiry } = edit
-  let { paths } = edit
-  if (items.length > 0) {
-    const [first, last] = [items[0]!.path, items.at(-1)!.path]
-    paths = kind === 'append' ? pathsAfter(last, paths) : pathsBefore(first, paths)
-  }
+  const { kind, paths, values, expiry } = edit
   const added = paths.map((path, at) => ({ path, value: values[at]! }))
   for (const { path, value } of added)
     entries.push({ kind: 'element', column, path, value, expiry })

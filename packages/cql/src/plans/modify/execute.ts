@@ -16,7 +16,7 @@ import {
   rowName,
 } from './change'
 import { Drafts } from './drafts'
-import { completeEntries, needsRow } from './edits'
+import { completeEntries, type ListEnds, needsRow } from './edits'
 import { withRepeatablePaths } from './list-paths'
 import type { Modification } from './modification'
 import { isKeyColumn, specOf } from './receivers'
@@ -207,9 +207,10 @@ async function completeAll(
     })
     if (errors.length > 0) throw errors[0]
   }
+  const ends: ListEnds = new KeyMap()
   return drafts.flatMap((draft) => {
     const { table, partitionKey, target, timestamp } = draft
-    const entries = completeEntries(table, draft, contents.get(draft))
+    const entries = completeEntries(draft, draft, contents.get(draft), ends)
     return entries.length === 0 ? [] : { table, partitionKey, target, timestamp, entries }
   })
 }

@@ -28,14 +28,24 @@ export function prependedPaths(count: number, source: UniqueSource): Buffer[] {
 export function pathsAfter(last: Buffer, paths: readonly Buffer[]): readonly Buffer[] {
   const lowest = ticksOf(last) + 1n
   if (ticksOf(paths[0]!) >= lowest) return paths
-  return paths.map((path, at) => withTicks(path, lowest + BigInt(at)))
+  return paths.map((path, at) => moved(path, lowest + BigInt(at)))
 }
 
 /** Like `pathsAfter`, for paths that must precede `first`. */
 export function pathsBefore(first: Buffer, paths: readonly Buffer[]): readonly Buffer[] {
   const end = ticksOf(first)
   if (ticksOf(paths.at(-1)!) < end) return paths
-  return paths.map((path, at) => withTicks(path, end - BigInt(paths.length - at)))
+  return paths.map((path, at) => moved(path, end - BigInt(paths.length - at)))
+}
+
+/**
+ * Gives a path another time. Only their times tell one node's paths apart, and concurrent writes
+ * may move theirs to the same time. So the old time is added to the last 8 bytes.
+ */
+function moved(path: Buffer, ticks: bigint): Buffer {
+  const copy = withTicks(path, ticks)
+  copy.writeBigUInt64BE(BigInt.asUintN(64, path.readBigUInt64BE(8) + ticksOf(path)), 8)
+  return copy
 }
 
 /**
