@@ -11,7 +11,11 @@ import { type HostKind, hostAt, hostsOf } from './system/driver-hosts'
 import type { MemberAddress, MemberAddresses } from './system/member-addresses'
 import { hasSameRing } from './system/token-ring'
 
+/** A name server may learn a pod's new address late, so a change is followed for this long. */
+const FOLLOW_MS = 30_000
+
 export interface EventReceiver {
+  readonly closed: boolean
   send(frame: Buffer): void
 }
 
@@ -22,8 +26,7 @@ interface Subscription {
 
 /** What drivers have been told about a member. */
 interface MemberState {
-  /** Undefined while the member's host name is not resolved. */
-  readonly address: MemberAddress | undefined
+  readonly address: MemberAddress
   readonly isLive: boolean
 }
 
@@ -35,6 +38,7 @@ export class ClusterEvents {
   /** By seat: which members were live at the last event. */
   private wereLive: readonly boolean[] = []
   private isLookingUp = false
+  private followsUntilMs = 0
 
   constructor(
     private readonly node: NodeContext,
@@ -43,7 +47,15 @@ export class ClusterEvents {
     private readonly kind: HostKind,
   ) {}
 
-  subscribe(receiver: EventReceiver, version: CqlVersion, added: readonly CqlEventType[]): void {
+  async subscribe(
+    receiver: EventReceiver,
+    version: CqlVersion,
+    added: readonly CqlEventType[],
+  ): Promise<void> {
+    if (this.told === undefined) await this.addresses.refresh(this.node.view.map.members)
+    if (receiver.closed) return
+    // The driver may have read the peers just before a name server has caught up.
+    if (this.told === undefined) this.followsUntilMs = this.node.nowMs() + FOLLOW_MS
     const { view } = this.node
     this.told ??= { schema: this.schema(), view, members: this.noteMembers(view) }
     const types = new Set([...(this.subscriptions.get(receiver)?.types ?? []), ...added])
@@ -63,7 +75,9 @@ export class ClusterEvents {
     const changes = schema === told.schema ? [] : schemaChanges(told.schema, schema)
     told.schema = schema
     for (const change of changes) this.publish({ type: 'SCHEMA_CHANGE', ...change })
-    if (this.isLookingUp || !this.haveMembersChanged()) return
+    if (this.isLookingUp) return
+    if (this.haveMembersChanged()) this.followsUntilMs = node.nowMs() + FOLLOW_MS
+    else if (node.nowMs() >= this.followsUntilMs) return
     // A member that has come back may have a new IP address.
     this.isLookingUp = true
     void this.addresses.refresh(node.view.map.members).then(() => {
@@ -105,10 +119,9 @@ export class ClusterEvents {
   private noteMembers(view: ClusterView): Map<string, MemberState> {
     this.wereLive = view.map.seats.map((_, seat) => view.isLive(seat))
     return new Map(
-      hostsOf(view, this.kind).map((host) => [
-        host.id,
-        { address: this.addresses.of(host), isLive: host.isLive },
-      ]),
+      this.addresses
+        .locate(hostsOf(view, this.kind))
+        .map(([{ id, isLive }, address]) => [id, { address, isLive }]),
     )
   }
 
@@ -130,21 +143,20 @@ export function memberEvents(
   kind: HostKind = 'machines',
 ): CqlEvent[] {
   const isAt = ({ address }: MemberState, { ip, port }: MemberAddress) =>
-    address?.ip.equals(ip) === true && address.port === port
+    address.ip.equals(ip) && address.port === port
   const events: CqlEvent[] = []
   for (const [id, { address }] of before) {
     const now = after.get(id)
-    if (address === undefined || (now !== undefined && isAt(now, address))) continue
+    if (now !== undefined && isAt(now, address)) continue
     events.push({ type: 'TOPOLOGY_CHANGE', change: 'REMOVED_NODE', ...address })
   }
   for (const [id, { address, isLive }] of after) {
-    if (address === undefined) continue
     const earlier = before.get(id)
     const isNew = earlier === undefined || !isAt(earlier, address)
     if (isNew) events.push({ type: 'TOPOLOGY_CHANGE', change: 'NEW_NODE', ...address })
     if (isLive === (!isNew && earlier.isLive)) continue
     // gocql ignores the port, and would stop using a healthy node with the same IP address.
-    const sharing = [...after.values()].filter((each) => each.address?.ip.equals(address.ip))
+    const sharing = [...after.values()].filter((each) => each.address.ip.equals(address.ip))
     if (!isLive && sharing.length > 1 && kind === 'machines') continue
     events.push({ type: 'STATUS_CHANGE', change: isLive ? 'UP' : 'DOWN', ...address })
   }

@@ -130,8 +130,11 @@ export class CqlSession implements FrameServer, StatementSession {
     } else if (request.kind === 'startup' || request.kind === 'authResponse') {
       throw unexpected(request, 'the connection is already initialized')
     } else if (request.kind === 'register') {
-      context.events[this.hostKind].subscribe(connection, version, request.events)
-      connection.answer(frame, encodeReady(frame))
+      const events = context.events[this.hostKind]
+      this.answerAlone(
+        frame,
+        events.subscribe(connection, version, request.events).then(() => encodeReady(frame)),
+      )
     } else new StatementRequest(context, this, frame, request).start()
   }
 

@@ -1,9 +1,10 @@
 import { type Network, sleep, type Timers } from '@cassiopeia/env'
 import { type ClusterMember, ipBytes, parseAddress } from '@cassiopeia/protocol'
+import type { DriverHost } from './driver-hosts'
 
 /** A host name is looked up again after this time, because a restarted pod has a new address. */
 const FRESH_MS = 2_000
-/** A slow name server delays a driver this long. The earlier addresses are used then. */
+/** A slow name server delays drivers this long, once. The earlier addresses are used then. */
 const WAIT_MS_MAX = 1_000
 
 /** Where a driver reaches a member. The native protocol has no host names. */
@@ -22,7 +23,9 @@ export interface AddressPorts {
 /** Finds the IP addresses of members, whose addresses in the cluster map may have host names. */
 export class MemberAddresses {
   private found = new Map<string, Buffer>()
+  private asked: readonly string[] = []
   private lookedUpMs = Number.NEGATIVE_INFINITY
+  /** Set during a look-up. It settles when drivers should wait no longer. */
   private lookingUp: Promise<void> | undefined
 
   constructor(private readonly ports: AddressPorts) {}
@@ -34,6 +37,20 @@ export class MemberAddresses {
     return ip && { ip, port }
   }
 
+  /**
+   * Returns the hosts that have an address, with that address. The last address of a stopped pod
+   * may have been given to another one, and then belongs only to that.
+   */
+  locate(hosts: readonly DriverHost[]): [DriverHost, MemberAddress][] {
+    const found = hosts.flatMap((host): [DriverHost, MemberAddress][] => {
+      const address = this.of(host)
+      return address === undefined ? [] : [[host, address]]
+    })
+    const keyOf = ({ ip, port }: MemberAddress) => `${ip.toString('hex')}:${port}`
+    const used = new Set(found.filter(([host]) => host.isLive).map(([, at]) => keyOf(at)))
+    return found.filter(([host, at]) => host.isLive || !used.has(keyOf(at)))
+  }
+
   /** Looks up the host names of these members, unless that has just been done. Never rejects. */
   async refresh(members: readonly ClusterMember[]): Promise<void> {
     const { network, timers, time } = this.ports
@@ -41,11 +58,14 @@ export class MemberAddresses {
     const names = [...new Set(hosts.filter((host) => ipOf(host) === undefined))]
     if (names.length === 0 || network.resolve === undefined) return
     const isFresh = time.nowMs < this.lookedUpMs + FRESH_MS
-    if (isFresh && names.every((name) => this.found.has(name))) return
-    this.lookingUp ??= this.lookUp(names).finally(() => {
-      this.lookingUp = undefined
-    })
-    await Promise.race([this.lookingUp, sleep(timers, WAIT_MS_MAX)])
+    if (isFresh && names.every((name) => this.asked.includes(name))) return
+    this.lookingUp ??= Promise.race([
+      this.lookUp(names).finally(() => {
+        this.lookingUp = undefined
+      }),
+      sleep(timers, WAIT_MS_MAX),
+    ])
+    await this.lookingUp
   }
 
   private async lookUp(names: readonly string[]): Promise<void> {
@@ -60,6 +80,7 @@ export class MemberAddresses {
       if (ip !== undefined) this.found.set(name, ip)
     }
     await Promise.all(names.map(lookUpOne))
+    this.asked = names
     this.lookedUpMs = time.nowMs
   }
 }

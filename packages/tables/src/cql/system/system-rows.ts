@@ -82,9 +82,8 @@ export class SystemRows {
     if (table === 'built_views') return this.builtViews()
     if (table !== 'peers' && table !== 'peers_v2') return []
     const ownPort = parseAddress(own.address).port
-    return hostsOf(view, this.kind).flatMap((host) => {
-      const address = this.addresses.of(host)
-      if (host.id === own.id || address === undefined) return []
+    return this.addresses.locate(hostsOf(view, this.kind)).flatMap(([host, address]) => {
+      if (host.id === own.id) return []
       // `peers` has no ports, so a driver would dial the wrong port of any other member.
       if (table === 'peers' && address.port !== ownPort) return []
       const { ip, port } = address
