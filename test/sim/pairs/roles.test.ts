@@ -1,6 +1,7 @@
 /** A revoked role beside self-repair, lanes, moves and full disks. */
 import { SECRET } from '../../../packages/backup/test/restore/world'
 import { Authority } from '../../../packages/kv/src/cluster/topology/authority'
+import { DiskMark } from '../../../packages/kv/src/cluster/topology/disk-mark'
 import type { LaneClusterOptions } from '../../../packages/kv/test/lanes/lane-cluster'
 import { deepTest } from '../../tiers'
 import { putBack } from '../damage/damages'
@@ -148,6 +149,8 @@ test('roles: a leader is cut off as it continues from a newer map: it leads alon
     for (const machine of [0, 1]) lanes.kill(machine)
     // Most voters keep a state, so their logs count. Only the map of node 0 has the revocation.
     putBack(stage.disk(1), copy!)
+    // The marks reveal so recent a copy only by chance. This scene needs it to stay unnoticed.
+    const unnoticed = jest.spyOn(DiskMark.prototype, 'isOldCopy').mockReturnValue(false)
     const recover = jest.spyOn(Authority.prototype, 'recover')
     await Promise.all([stage.lose(0, 0, 'raft'), lanes.startLane(1, 0), lanes.startLane(2, 0)])
     await stage.until(() => recover.mock.calls.length > 0, 0.1)
@@ -161,6 +164,7 @@ test('roles: a leader is cut off as it continues from a newer map: it leads alon
     expect([0, 1, 2].filter((each) => lanes.node(each).leadsVoters)).toEqual([leader])
     lanes.cluster.heal()
     await expectRevoked(stage)
+    unnoticed.mockRestore()
   })
 })
 
