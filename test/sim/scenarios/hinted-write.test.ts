@@ -99,10 +99,41 @@ test.each<[string, Case]>([
   })
 })
 
+test('scenario: an own hint whose key has no majority does not hold up a read of another key', () => {
+  const node = { partitionBits: 10, antiEntropy: false, repairLagMs: 60_000 }
+  return withCluster({ nodes: 6, seed: 7, node }, async (cluster) => {
+    const client = await connectClient(cluster)
+    const { contactPoints } = cluster
+    const holders = (key: string) =>
+      client.where(key).replicas.map(({ address }) => contactPoints.indexOf(address))
+    const others = [...contactPoints.keys()].filter((each) => !holders('k').includes(each))
+    const keys = Array.from({ length: 900 }, (_, i) => `key-${i}`)
+    const stuck = keys.find((key) => holders(key).every((each) => others.includes(each)))!
+    for (const each of others.slice(1)) cluster.kill(each)
+    await cluster.advance(12_000)
+    await cluster.run(client.set(stuck, 1, ONE))
+    await stage(cluster, client)
+    cluster.heal()
+    await cluster.advance(15_000)
+    expect(await cluster.run(get(client))).toBe('new')
+    expect(
+      partsOf(cluster, others[0]!).hints.hasKeptBy(cluster.node(others[0]!).nodeId, Infinity),
+    ).toBe(true)
+    await cluster.run(client.disconnect())
+  })
+})
+
 /** After this time the links are closed, so that they cannot deliver the write when they heal. */
 const SPLIT_MS = 60_000
 
-const EVENTS = ['age', 'a full disk', 'a restart', 'a clock that is set back', 'a drain'] as const
+const EVENTS = [
+  'age',
+  'a full disk',
+  'a failing disk',
+  'a restart',
+  'a clock that is set back',
+  'a drain',
+] as const
 type Event = (typeof EVENTS)[number]
 
 /** @returns what a read at ALL gives after the events have met the only hint of the write 'new'. */
@@ -116,9 +147,19 @@ async function readAfter(seed: number, events: readonly Event[]): Promise<unknow
     const disks = (has('a full disk') ? [0, 1, 2, 3] : []).map((each) =>
       jest.spyOn(partsOf(cluster, each).carrier, 'isDiskFull', 'get').mockReturnValue(true),
     )
+    const failing = (has('a failing disk') ? [0, 1, 2, 3] : []).map((each) => {
+      const { disk } = cluster.machine(each).ports
+      const open = disk.open.bind(disk)
+      const fail = () => Promise.reject(Object.assign(new Error('EIO'), { code: 'EIO' }))
+      return jest
+        .spyOn(disk, 'open')
+        .mockImplementation((path, mode) => (path.includes('/hints/') ? fail() : open(path, mode)))
+    })
     const coordinator = await stage(cluster, client)
     await cluster.advance(SPLIT_MS)
-    for (const disk of disks) disk.mockRestore()
+    for (const disk of [...disks, ...failing]) disk.mockRestore()
+    // A hint that the disk has refused is only in memory until the next attempt.
+    if (has('a failing disk')) await cluster.advance(2_000)
     const isSetBack = has('a clock that is set back')
     if (isSetBack) cluster.skewClock(coordinator, -2 * SPLIT_MS)
     if (isSetBack || has('a restart')) await cluster.run(cluster.restart(coordinator))

@@ -48,6 +48,8 @@ const WAIT_MS_MAX = 60_000
 export const REPLAYS_MAX = 32
 /** The time limit of a replay's read, and of its round. */
 const REPLAY_MS = 2_000
+/** How long a partition counts as having no majority. The check is too slow for each poll. */
+const UNREACHABLE_MS = 100
 
 interface Delivery {
   /** Absent: all keys. */
@@ -79,6 +81,8 @@ export class HintedWrites implements HintedPeer {
   /** No own hint was kept after this wall-clock time, even if the clock has been set back. */
   private latestMs = 0
   private replays = 0
+  private readonly unreachable = new Set<Partition>()
+  private unreachableUntilMs = 0
 
   /** @param settle Ends an acknowledged write without waiting for more answers. */
   constructor(
@@ -111,7 +115,7 @@ export class HintedWrites implements HintedPeer {
   replay(hint: Buffer, at: Offset): Promise<ReplicaOutcome> | undefined {
     const serial = this.shared.serial!
     if (serial.isPurged(cellKey(hint, at))) return Promise.resolve(ReplicaOutcome.invalid)
-    if (this.replays >= REPLAYS_MAX || !serial.isReachable(cellKey(hint, at))) return undefined
+    if (this.replays >= REPLAYS_MAX || !this.isReachable(cellKey(hint, at))) return undefined
     const cell = Buffer.from(hint.subarray(at, at + cellSize(hint, at)))
     const untilMs = () => this.shared.ports.time.refresh() + REPLAY_MS
     const choose = async () => {
@@ -185,12 +189,26 @@ export class HintedWrites implements HintedPeer {
     await local.applySaved?.(key && [partitionOf(view, key)])
     const notedMs = hash === undefined ? this.latestMs : this.keptMs?.[hash & (SLOTS - 1)]
     // The hints of earlier runs may be those of any key. `hasKeptBy` always counts them.
-    while (!shared.closed && hints?.hasKeptBy(this.ownId, notedMs ?? 0)) {
+    while (!shared.closed && hints?.hasKeptBy(this.ownId, notedMs ?? 0, key)) {
       if (ports.time.refresh() >= untilMs) return false
       hints.wake()
       await sleep(ports.timers, POLL_MS)
     }
     return !shared.closed
+  }
+
+  private isReachable(key: Buffer): boolean {
+    const { view, serial, ports } = this.shared
+    const nowMs = ports.clock.monotonicMs()
+    if (nowMs >= this.unreachableUntilMs) {
+      this.unreachable.clear()
+      this.unreachableUntilMs = nowMs + UNREACHABLE_MS
+    }
+    const partition = partitionOf(view!, key)
+    if (this.unreachable.has(partition)) return false
+    if (serial!.isReachable(key)) return true
+    this.unreachable.add(partition)
+    return false
   }
 
   private get ownId(): string {

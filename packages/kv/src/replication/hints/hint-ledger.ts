@@ -32,10 +32,14 @@ export class HintLedger {
     readonly pendingBytesMax: number = 32 * 1024 * 1024,
   ) {}
 
+  /** Whether these are the node's own hints, which repair cannot replace. */
+  isOwn(memberId: string): boolean {
+    return this.owner.isOther?.(memberId) === false
+  }
+
   /** Whether the disk is too full for a member's hints to grow to this size. */
   isDiskFullFor(memberId: string, bytes: number): boolean {
-    const { owner } = this
-    return owner.isDiskFull && (owner.isOther?.(memberId) !== false || bytes > OWN_RESERVE_BYTES)
+    return this.owner.isDiskFull && (!this.isOwn(memberId) || bytes > OWN_RESERVE_BYTES)
   }
 
   fits(bytes: number): boolean {

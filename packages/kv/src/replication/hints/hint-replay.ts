@@ -1,5 +1,5 @@
 import { type Random, type Timer, tuningOf } from '@cassiopeia/env'
-import { invariant, ReplicaOutcome } from '@cassiopeia/protocol'
+import { cellKey, invariant, ReplicaOutcome } from '@cassiopeia/protocol'
 import { Backoff } from '../../base/transport/backoff'
 import type { HintCursor } from './hint-cursor'
 import type { HintLedger } from './hint-ledger'
@@ -76,6 +76,20 @@ export class HintReplay implements HintSender {
     )
   }
 
+  /** Like `oldestMs`, but passes over the hints in the window that are for other keys. */
+  oldestMsOf(key: Buffer): number | undefined {
+    const first = this.window.find(
+      ({ state, batch, cellAt }) =>
+        state !== HintState.settled && cellKey(batch.buffer, cellAt).equals(key),
+    )
+    return first?.batch.keptMs ?? this.parts.cursor.oldestMs() ?? this.parts.writer.pendingMs
+  }
+
+  /** Own hints go to the replicas of their keys. So if one is refused, the next may still pass. */
+  private get isOwn(): boolean {
+    return this.parts.ledger.isOwn(this.memberId)
+  }
+
   onAnswer(hint: PendingHint, outcome: number): void {
     invariant(hint.state === HintState.sent, 'only a hint in flight is answered')
     this.inFlight -= 1
@@ -141,8 +155,7 @@ export class HintReplay implements HintSender {
   private step(): void {
     const { owner, passedMs, hintAgeMaxMs } = this.parts
     // An own hint may be the only copy of a write, so it never expires.
-    const mayBeOwn = owner.isOther?.(this.memberId) === false
-    const oldestMs = mayBeOwn ? Number.NEGATIVE_INFINITY : passedMs() - hintAgeMaxMs
+    const oldestMs = this.isOwn ? Number.NEGATIVE_INFINITY : passedMs() - hintAgeMaxMs
     this.shrinkWindow()
     if (!owner.isLive(this.memberId)) this.rest(oldestMs)
     else if (this.pause === undefined) this.send(oldestMs)
@@ -181,7 +194,7 @@ export class HintReplay implements HintSender {
       this.window.push(hint)
       this.windowBytes += bytes
       this.waiting += 1
-      if (!this.trySend(hint)) return
+      if (!this.trySend(hint) && !this.isOwn) return
     }
   }
 
@@ -193,7 +206,7 @@ export class HintReplay implements HintSender {
         hint.state = HintState.settled
         this.waiting -= 1
         this.parts.ledger.onExpired(hint.partition, hint.cells)
-      } else if (!this.trySend(hint)) {
+      } else if (!this.trySend(hint) && !this.isOwn) {
         return false
       }
     }

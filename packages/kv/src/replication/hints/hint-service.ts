@@ -19,8 +19,8 @@ const TICK_MS = 250
  */
 const REMOTE_SHARE = 3 / 4
 /**
- * Hints for other nodes may fill only this share. The rest is kept for this node's own hints,
- * because repair cannot make up for their loss: see `HintedWrites`.
+ * Hints for other nodes may fill only this share, on disk and in memory. The rest is kept for this
+ * node's own hints, because repair cannot make up for their loss: see `HintedWrites`.
  */
 const OTHERS_SHARE = 7 / 8
 
@@ -116,7 +116,9 @@ class HintService implements Hints {
       this.ledger.onDropped(partition, 'the hints for other datacenters are at their limit')
       return
     }
-    const isFull = this.bytes > this.settings.hintBytesMax * OTHERS_SHARE
+    const isFull =
+      this.bytes > this.settings.hintBytesMax * OTHERS_SHARE ||
+      this.memoryBytes > this.ledger.pendingBytesMax * OTHERS_SHARE
     if (isFull && this.owner.isOther?.(memberId) === true) {
       this.ledger.onDropped(partition, 'the hints for other nodes are at their limit')
       return
@@ -145,9 +147,9 @@ class HintService implements Hints {
     for (const { replay } of this.members.values()) replay.wake()
   }
 
-  hasKeptBy(memberId: string, wallMs: number): boolean {
+  hasKeptBy(memberId: string, wallMs: number, key?: Buffer): boolean {
     const member = this.members.get(memberId)
-    const oldestMs = member?.replay.oldestMs
+    const oldestMs = key ? member?.replay.oldestMsOf(key) : member?.replay.oldestMs
     // The clock may have been set back since an earlier run, so its times prove nothing.
     return oldestMs !== undefined && (oldestMs <= wallMs || member!.log.hasEarlierFiles)
   }

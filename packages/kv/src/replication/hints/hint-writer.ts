@@ -26,7 +26,7 @@ const APPEND_BYTES = 1024 * 1024
 /** After a file has reached this size, another one is begun. */
 const FILE_BYTES_MAX = 8 * 1024 * 1024
 const SYNC_INTERVAL_MS = 1_000
-/** After the disk has failed, hints are dropped for this long. */
+/** After the disk has failed, nothing is written for this long. */
 const DISK_PAUSE_MS = 1_000
 
 /** The file to which batches are appended. */
@@ -42,7 +42,8 @@ interface Tail {
 
 /**
  * Collects the hints for one member, and appends them to that member's hint files. Only
- * `keepDurably` waits for these writes. Hints that the disk refuses are dropped and reported.
+ * `keepDurably` waits for these writes. Hints that the disk refuses are dropped and reported. Own
+ * hints wait in memory instead, and are written again.
  */
 export class HintWriter {
   /** Bytes that are not in a file yet. */
@@ -62,6 +63,8 @@ export class HintWriter {
   private readonly background = new Set<Promise<void>>()
   /** Counts dropped batches and failed syncs. */
   private failures = 0
+  /** Set while own hints wait for a disk that has failed. Only the first failure is logged. */
+  private isRetrying = false
   private hasDirectory = false
   private isClosed = false
 
@@ -86,6 +89,10 @@ export class HintWriter {
     return this.writing === undefined && this.isEmpty
   }
 
+  private get isPaused(): boolean {
+    return this.ports.clock.monotonicMs() < this.pausedUntilMs
+  }
+
   private get isEmpty(): boolean {
     return this.gathering === undefined && this.full.length === 0
   }
@@ -105,7 +112,7 @@ export class HintWriter {
     this.count(batch.bytes - before)
     this.ledger.onKept(1 + rest.length)
     if (this.writing !== undefined) return
-    if (this.full.length > 0) this.write()
+    if (this.full.length > 0 && !this.isPaused) this.write()
     else this.gatherTimer ??= this.ports.timers.after(GATHER_MS, () => this.write())
   }
 
@@ -147,7 +154,9 @@ export class HintWriter {
     if (!this.ledger.fits(bytes)) return 'hintBytesMax is reached'
     const { pendingBytes, pendingBytesMax } = this.ledger
     if (pendingBytes > 0 && pendingBytes + bytes > pendingBytesMax) return 'the disk is too slow'
-    return this.ports.clock.monotonicMs() < this.pausedUntilMs ? 'the disk has failed' : undefined
+    return this.isPaused && !this.ledger.isOwn(this.log.memberId)
+      ? 'the disk has failed'
+      : undefined
   }
 
   private batchFor(size: number): GatheredBatch {
@@ -194,9 +203,11 @@ export class HintWriter {
       try {
         await (isOpen ? this.append(tail, batches) : this.begin(batches))
         for (const { bytes } of batches) this.countPending(-bytes)
+        this.isRetrying = false
         this.armSync()
       } catch (error) {
         this.onDiskFailed(error as Error, batches)
+        break
       }
       if (!this.isEmpty) this.onWritten()
     }
@@ -276,15 +287,23 @@ export class HintWriter {
     return { tail, bytes: totalLength(encoded) }
   }
 
-  /** Drops the batches that could not be written, and all that are queued after them. */
+  /** Drops the batches that could not be written, and all after them. Own hints stay. */
   private onDiskFailed(error: Error, batches: readonly GatheredBatch[]): void {
     const { message: reason } = error
-    this.ledger.logger.warn('hints cannot be written', { reason, directory: this.log.directory })
+    const { directory, memberId } = this.log
+    if (!this.isRetrying) this.ledger.logger.warn('hints cannot be written', { reason, directory })
     this.pausedUntilMs = this.ports.clock.monotonicMs() + DISK_PAUSE_MS
     const { tail } = this
     if (tail !== undefined) {
       this.detach(tail)
       this.inBackground(cutBack(tail))
+    }
+    this.isRetrying = this.ledger.isOwn(memberId) && !this.isClosed
+    if (this.isRetrying) {
+      this.failures += 1
+      this.full.unshift(...batches)
+      this.gatherTimer = this.ports.timers.after(DISK_PAUSE_MS, () => this.write())
+      return
     }
     const all = [...batches, ...this.full.splice(0)]
     if (this.gathering !== undefined) all.push(this.gathering)

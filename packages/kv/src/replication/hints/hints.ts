@@ -51,8 +51,11 @@ export interface Hints {
   /** Tries to send hints now. Call it when a member may be back, or can accept more. */
   wake(): void
 
-  /** Whether the member may have an unsettled hint of an earlier run, or from up to this time. */
-  hasKeptBy(memberId: string, wallMs: number): boolean
+  /**
+   * Whether the member may have an unsettled hint of an earlier run, or from up to this time.
+   * @param key If given, hints that are known to be for other keys do not count.
+   */
+  hasKeptBy(memberId: string, wallMs: number, key?: Buffer): boolean
 
   status(): HintStatus
 
