@@ -1,5 +1,7 @@
 /** An operator has accepted that node 0 has lost all its data, and repair has not refilled it. */
+
 import { keyHash, parseStamp } from '@cassiopeia/protocol'
+import { acceptAsReported } from '../../../packages/kv/test/node/acceptance'
 import { partitionOfKey } from '../../../packages/kv/test/replication/streaming/contents'
 import {
   type Internal,
@@ -14,7 +16,7 @@ async function emptyFirstNode(scene: Scene, isProven: boolean): Promise<void> {
     await scene.sleep(12_000)
     await scene.client.repair(options)
   }
-  scene.disk.put('/data/accept-damage', Buffer.alloc(0))
+  acceptAsReported(scene.disk)
   await lose(scene, 'MANIFEST')
   await scene.sleep(3_000)
 }

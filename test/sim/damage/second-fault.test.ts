@@ -1,3 +1,4 @@
+import { acceptAsReported } from '../../../packages/kv/test/node/acceptance'
 import { deepOnly, deepTest } from '../../tiers'
 import { accept, expectWhole, fill, lose, options } from './operator'
 import { Scene } from './scene'
@@ -29,7 +30,7 @@ test('a loss is accepted while the other damaged replica is down: that one keeps
     cluster.kill(1)
     cluster.machine(1).disk.unlink('/data/promises')
     await scene.sleep(5_000)
-    scene.disk.put('/data/accept-damage', Buffer.alloc(0))
+    acceptAsReported(scene.disk)
     await lose(scene, 'MANIFEST')
     await scene.sleep(5_000)
     await cluster.restart(1)

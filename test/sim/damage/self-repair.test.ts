@@ -1,7 +1,9 @@
+import { DiskMark } from '../../../packages/kv/src/cluster/topology/disk-mark'
 import { SetAside } from '../../../packages/kv/src/node/set-aside'
+import { partsOf } from '../../../packages/kv/test/replication/transactions/internals'
 import { deepTest } from '../../tiers'
 import { copyOf, damageFile, putBack } from './damages'
-import { expectRest, expectWhole, fill, lose, options } from './operator'
+import { expectRest, expectWhole, fill, KEYS, lose, options } from './operator'
 import { Scene } from './scene'
 
 const newestSegment = (scene: Scene) =>
@@ -121,6 +123,20 @@ test('a commit log that is deleted after a start on a full disk is noticed', () 
     await expect(cluster.restart(0)).rejects.toMatchObject({ code: 'CASSIO_CORRUPT' })
   }, 1))
 
+test('a commit log that is deleted after a start that failed halfway is noticed', () =>
+  Scene.run(async (scene) => {
+    const { cluster, disk } = scene
+    await scene.change()
+    await scene.sleep(2_000)
+    cluster.kill(0)
+    const segment = newestSegment(scene)
+    const flush = jest.spyOn(DiskMark.prototype, 'flush').mockRejectedValue(new Error('halfway'))
+    for (let i = 0; i < 2; i += 1) await expect(cluster.restart(0)).rejects.toThrow('halfway')
+    flush.mockRestore()
+    for (const path of disk.paths()) if (path.endsWith('.log') && path >= segment) disk.unlink(path)
+    await expect(cluster.restart(0)).rejects.toMatchObject({ code: 'CASSIO_CORRUPT' })
+  }, 1))
+
 test('damage to the records of rare events keeps no node from serving', () =>
   Scene.run(async (scene) => {
     await scene.change()
@@ -200,6 +216,46 @@ test('an acceptance that the repair has not needed is removed, so it covers no l
     await expectRest(scene)
     expect(scene.disk.paths()).not.toContain('/data/accept-damage')
   }))
+
+test('an acceptance from before a loss does not cover it: a quorum gives no old answer', () =>
+  Scene.run(async (scene) => {
+    const { cluster, client, disk } = scene
+    await fill(scene)
+    disk.put('/data/accept-damage', Buffer.alloc(0))
+    cluster.kill(2)
+    await client.set('k', 1)
+    await scene.sleep(2_000)
+    for (const node of [0, 1]) cluster.kill(node)
+    for (const path of disk.paths()) if (/MANIFEST|\.hints/.test(path)) disk.unlink(path)
+    for (const node of [2, 0]) await cluster.restart(node)
+    await scene.sleep(3_000)
+    await expect(client.get('k')).rejects.toThrow()
+    expect(disk.paths()).not.toContain('/data/accept-damage')
+  }))
+
+test('an acceptance from before the loss of an only copy must be given again', () =>
+  Scene.run(async (scene) => {
+    const { cluster, disk } = scene
+    await fill(scene)
+    disk.put('/data/accept-damage', Buffer.alloc(0))
+    await expect(lose(scene, 'promises')).rejects.toThrow('only copy')
+    await expect(cluster.restart(0)).rejects.toThrow('only copy')
+    disk.put('/data/accept-damage', Buffer.alloc(0))
+    await cluster.restart(0)
+    expect(disk.paths().filter((path) => /accept-damage|reported/.test(path))).toEqual([])
+  }, 1))
+
+test('an acceptance from before a block is damaged does not give it up', () =>
+  Scene.run(async (scene) => {
+    const { cluster, disk } = scene
+    await fill(scene)
+    await partsOf(cluster, 0).store.flush()
+    disk.put('/data/accept-damage', Buffer.alloc(0))
+    cluster.kill(0)
+    disk.flipBit(disk.paths().find((path) => path.endsWith('.table'))!, 800)
+    await cluster.restart(0)
+    await expect(scene.client.getMany(KEYS)).rejects.toThrow()
+  }, 1))
 
 test('a healthy node removes an acceptance without a restart', () =>
   Scene.run(async (scene) => {

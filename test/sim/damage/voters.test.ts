@@ -1,6 +1,7 @@
 import { pack } from '@cassiopeia/protocol'
 import { writeRecord } from '@cassiopeia/storage'
 import type { Membership } from '../../../packages/kv/src/cluster/topology/membership'
+import { acceptAsReported } from '../../../packages/kv/test/node/acceptance'
 import { deepOnly } from '../../tiers'
 import { type Copy, copyOf, putBack } from './damages'
 import { expectWhole, fill, options } from './operator'
@@ -42,7 +43,7 @@ function remove({ cluster }: Scene, nodes: readonly number[], file: string): voi
 async function accept(scene: Scene, nodes: readonly number[]): Promise<void> {
   for (const node of nodes) {
     scene.cluster.kill(node)
-    scene.cluster.machine(node).disk.put('/data/accept-damage', Buffer.alloc(0))
+    acceptAsReported(scene.cluster.machine(node).disk)
   }
   await Promise.all(nodes.map((node) => scene.cluster.restart(node)))
 }
@@ -145,7 +146,11 @@ test.each([3, ...deepOnly(4, 5)])(
       await supervise(scene, all, 3_000)
       const log = JSON.stringify(scene.cluster.machine(all[0]!).logLines())
       expect(log).toContain('touch /data/accept-damage')
-      await accept(scene, all)
+      for (const node of all) {
+        scene.cluster.kill(node)
+        scene.cluster.machine(node).disk.put('/data/accept-damage', Buffer.alloc(0))
+      }
+      await Promise.all(all.map((node) => scene.cluster.restart(node)))
       await expectOneMap(scene, all, 'first')
       await expectWhole(scene)
     }, nodes),

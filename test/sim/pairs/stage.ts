@@ -9,6 +9,7 @@ import {
 import { Site } from '../../../packages/backup/test/restore/world'
 import { MapExchange } from '../../../packages/kv/src/cluster/topology/map-exchange'
 import { LaneCluster, type LaneClusterOptions } from '../../../packages/kv/test/lanes/lane-cluster'
+import { acceptAsReported } from '../../../packages/kv/test/node/acceptance'
 import { chooseSeed } from '../../seed'
 import { type Copy, copyOf, putBack } from '../damage/damages'
 import { MachineRules } from '../lanes/machine-rules'
@@ -95,7 +96,7 @@ export class Stage {
   }
 
   accept(machine: number, lane = 0): void {
-    this.disk(machine, lane).put('/data/accept-damage', Buffer.alloc(0))
+    acceptAsReported(this.disk(machine, lane))
   }
 
   copy(machine: number): Copy[] {

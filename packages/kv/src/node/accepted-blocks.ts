@@ -1,6 +1,5 @@
 import { isDiskFull, loadScrub } from '@cassiopeia/storage'
 import type { DirectoryCheck } from './directory-check'
-import { ACCEPT_FILE } from './set-aside'
 
 /**
  * After `accept-damage`, gives up the damaged blocks of the closed store. If no replica of a
@@ -13,7 +12,7 @@ export async function giveUpAcceptedBlocks(
   directory: string,
 ): Promise<void> {
   const { disk, clock, logger } = check.ports
-  if (!(await disk.list(directory)).includes(ACCEPT_FILE)) return
+  if (!check.areBlocksAccepted) return
   const nowMs = Math.floor(clock.wallMs())
   const lock = await disk.lock(`${directory}/LOCK`)
   try {

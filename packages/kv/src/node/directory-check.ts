@@ -31,12 +31,14 @@ import { Joining } from '../cluster/topology/joining'
 import {
   clusterMapPath,
   type IdentityRecord,
+  leastMarkGeneration,
   readIdentity,
   writeIdentity,
 } from '../cluster/topology/node-identity'
 import { isOnlyVoter } from '../cluster/topology/voters'
 import type { RepairState } from '../replication/repair/repair-state'
 import { damageOfPromises } from '../replication/replica/promise-log'
+import { endAcceptance, noteReported, reportedIn } from './acceptance'
 import { findLostId, readIntactMap } from './lost-identity'
 import { ACCEPT_FILE, SetAside } from './set-aside'
 import { SpareSpace } from './spare-space'
@@ -110,7 +112,11 @@ export class DirectoryCheck {
   record: LossRecord = { losses: [] }
   readonly aside: SetAside
   private readonly directory: string
+  /** Whether the stored watermarks are still true, so that the next start may use them too. */
+  keepsWatermarks = false
   private isAccepted = false
+  /** The losses that were reported before this start. An acceptance covers no others. */
+  private reported: ReadonlySet<string> = new Set()
   private isManifestLost = false
   private hasLogDamage = false
 
@@ -178,8 +184,7 @@ export class DirectoryCheck {
 
   /** Called once the store is open. An operator's acceptance holds for this start alone. */
   async finish(state: Pick<RepairState, 'markIncomplete' | 'save'>, nodeId: string): Promise<void> {
-    if (!this.isAccepted) return
-    const map = await readIntactMap(this.ports.disk, this.directory)
+    const map = this.isAccepted ? await readIntactMap(this.ports.disk, this.directory) : undefined
     if (map !== undefined && this.record.acceptedMs !== undefined) {
       const view = new ClusterView(map, nodeId, new Map())
       for (const each of this.record.kept ?? ownPartitions(view)) state.markIncomplete(each)
@@ -188,14 +193,18 @@ export class DirectoryCheck {
     await this.endAcceptance()
   }
 
-  async hasAcceptance(): Promise<boolean> {
-    return (await this.ports.disk.list(this.directory)).includes(ACCEPT_FILE)
+  /** Whether an operator's acceptance covers damaged blocks. */
+  get areBlocksAccepted(): boolean {
+    return this.isAccepted && (this.reported.has('blocks') || this.reported.has('replicas'))
   }
 
-  /** Removes `accept-damage`. Otherwise it would also accept a later loss without an operator. */
-  async endAcceptance(): Promise<void> {
-    await removeIfThere(this.ports.disk, `${this.directory}/${ACCEPT_FILE}`)
-    await syncDirectory(this.ports.disk, this.directory)
+  /** Lets a later acceptance cover these losses. If the disk refuses, they are reported again. */
+  noteReported(losses: readonly (Loss | 'blocks')[]): Promise<void> {
+    return noteReported(this.ports.disk, this.directory, losses).catch(() => {})
+  }
+
+  endAcceptance(): Promise<void> {
+    return endAcceptance(this.ports.disk, this.directory)
   }
 
   /** Records the losses. While there are any, earlier releases refuse the directory. */
@@ -225,10 +234,11 @@ export class DirectoryCheck {
     }
     // A later run has changed the files without storing watermarks, as an earlier release does.
     // A start on a full disk writes neither file, so the watermarks still count after it.
-    const isStale = identity === undefined || mark.storedGeneration < identity.generation
+    const isStale = identity === undefined || mark.storedGeneration < leastMarkGeneration(identity)
     if (isStale) mark.watermarks.byName.clear()
     // `PurgeRecord` removes its file when the disk is full.
-    if (!names.includes('purged')) mark.watermarks.byName.delete('purged')
+    const isPurgedGone = !names.includes('purged') && mark.watermarks.byName.delete('purged')
+    this.keepsWatermarks = !isStale && !isPurgedGone
     const damages = new Map<string, string>()
     if (isMember && names.includes('commit-log') && !names.includes('MANIFEST')) {
       if (!isStale || (await this.hasStoreFiles())) damages.set('MANIFEST', 'it is missing')
@@ -243,8 +253,14 @@ export class DirectoryCheck {
     if (names.includes('losses') && !damages.has('losses')) {
       this.record = unpack((await readRecord(disk, `${directory}/losses`))!) as LossRecord
     }
+    // A lost map may be the reason why `findLostId` has asked for the acceptance.
+    const withId = this.standIn === undefined ? [] : ['map']
+    this.reported = new Set([...reportedIn(names), ...this.record.losses, ...withId])
     const mayAccept = this.isAccepted && identity !== undefined
-    if (damages.size === 0 && !this.record.losses.includes('map') && !mayAccept) return
+    // A salvage may have crashed before its acceptance. The loss may then include only copies.
+    const isUnjudged = this.mayHaveLostCells && !this.isAccepted && this.record.kept === undefined
+    const isPending = isUnjudged || this.record.losses.includes('map')
+    if (damages.size === 0 && !isPending && !mayAccept) return
     this.isManifestLost = damages.has('MANIFEST')
     const causes = [...damages].map(
       ([name, damage]) => `${directory}/${name} is damaged: ${damage}`,
@@ -279,7 +295,8 @@ export class DirectoryCheck {
     found: readonly Loss[],
     setAside: () => Promise<void>,
   ): Promise<void> {
-    const { directory, ports, isAccepted } = this
+    const { directory, ports } = this
+    this.keepsWatermarks = false
     const spare = new SpareSpace(directory, ports)
     const lock = await spare
       .use(() => ports.disk.lock(`${directory}/LOCK`))
@@ -288,6 +305,13 @@ export class DirectoryCheck {
         throw new CassioError('CASSIO_LOCKED', `the store in ${directory} is in use`)
       })
     try {
+      if (this.isAccepted && found.some((loss) => loss !== 'starts' && !this.reported.has(loss))) {
+        this.isAccepted = false
+        await removeIfThere(ports.disk, `${directory}/${ACCEPT_FILE}`)
+        await syncDirectory(ports.disk, directory)
+        ports.logger.warn(`${ACCEPT_FILE} is deleted, because this damage is new`, { cause })
+      }
+      const { isAccepted } = this
       const losses = new Set([...this.record.losses, ...found])
       const identity = await this.readIdentity()
       if (identity === undefined) throw new CassioError('CASSIO_CORRUPT', cause)
@@ -308,6 +332,7 @@ export class DirectoryCheck {
       const canAccept = stored !== undefined || logged !== undefined
       const needsMap =
         losses.delete('map') && (voted !== undefined || !isAccepted || stored === undefined)
+      if (needsMap) await this.noteReported(found)
       const map = needsMap ? await takeMap() : stored
       // A node that has joined was not given the cluster's layout.
       if (this.standIn !== undefined && map !== undefined && this.settings.members.length === 0) {
@@ -335,6 +360,7 @@ export class DirectoryCheck {
       if (isRefused && !isAccepted) {
         // Neither a salvage nor the start that accepts the loss waits for a map.
         if (needsMap) await spare.use(storeMap)
+        await this.noteReported(found)
         throw this.refusal(cause, map && keyspacesOf(map, onlyCopies))
       }
       // A single replica that is moving here could never be rebuilt once its move has ended.

@@ -340,7 +340,7 @@ async function openParts(
     const tracing = openTracing(settings, identity, ports, counters)
     // A node that has stored a feature level must never announce a lower one.
     checkFeatureLevelMax(dataDirectory, store.featureLevel, settings.featureLevelMax)
-    await identity.commit(check.record.losses.length > 0)
+    await identity.commit(check.record.losses.length > 0, check.keepsWatermarks)
     if (check.mayHaveLostCells && store.featureLevel >= FeatureLevel.indexes) {
       // The catalogue must not call an index built whose postings are gone. A drop is atomic.
       const all = Array.from({ length: LOCAL_SLOTS }, (_, slot) => FIRST_LOCAL_PARTITION + slot)
@@ -380,7 +380,7 @@ async function openParts(
     const inline = new InlineWrites(ports.clock, settings.inlineWriteBytesMax)
     const isSynced = settings.sync === 'group'
     const log = await PromiseLog.open(disk, path, local.promises, isSynced, inline, ports)
-    // Watermarks count only for the latest generation, also if this start goes no further.
+    // If the former watermarks are void, these must count even if this start goes no further.
     await check.mark.flush(identity.generation)
     await restoreLocks(store, local.promises)
     local.purges = purges

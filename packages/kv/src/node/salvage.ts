@@ -23,7 +23,8 @@ import {
 } from '@cassiopeia/storage'
 import { ClusterView } from '../cluster/topology/cluster-view'
 import { DiskMark } from '../cluster/topology/disk-mark'
-import { readIdentity } from '../cluster/topology/node-identity'
+import { leastMarkGeneration, readIdentity } from '../cluster/topology/node-identity'
+import { noteReported } from './acceptance'
 import { isOnlyCopy, type LossRecord, ownPartitions } from './directory-check'
 import { laneDirectory } from './lane-directories'
 import { findLostId, readIntactMap } from './lost-identity'
@@ -106,7 +107,7 @@ async function salvage(
   const nodeId = lostId ?? identity?.nodeId
   if (nodeId === undefined) return undefined
   const mark = await DiskMark.open(`${directory}/mark`, disk, nodeId)
-  const generation = identity?.generation ?? 0
+  const generation = identity === undefined ? 0 : leastMarkGeneration(identity)
   const marked =
     mark.storedGeneration < generation ? disk : new WatermarkedDisk(disk, mark.watermarks)
   const isManifestLost =
@@ -131,6 +132,7 @@ async function salvage(
   // The acceptance also makes the node forget what it has derived from its cells.
   if (!isLost) await accept(disk, directory)
   else if (record !== undefined) await recordLoss(disk, `${directory}/losses`, record)
+  else await noteReported(disk, directory, ['replicas', 'votes'])
   const report = await loadSalvage().salvageStore(disk, {
     ...layoutOf(map, new Set(wanted)),
     directory,

@@ -134,6 +134,10 @@ export class SelfRepair {
 
   /** Called when the store has found a damaged block. */
   onBlockDamage(): void {
+    // The status reports the block now, so an acceptance may come before the next tick.
+    if (!this.hasBlockDamage && !this.isClosed) {
+      this.checking = this.checking.then(() => this.parts.check.noteReported(['blocks']))
+    }
     this.hasBlockDamage = true
   }
 
@@ -201,9 +205,7 @@ export class SelfRepair {
   private async endNeedlessAcceptance(): Promise<void> {
     const { check, store } = this.parts
     if (check.record.losses.length > 0 || store.damagedFiles().length > 0) return
-    if ((await check.hasAcceptance()) && (await store.damagedPartitions()).length === 0) {
-      await check.endAcceptance()
-    }
+    if ((await store.damagedPartitions()).length === 0) await check.endAcceptance()
   }
 
   private begin(view: ClusterView): void {
@@ -226,6 +228,7 @@ export class SelfRepair {
     const { logger } = check.ports
     const damages = this.hasBlockDamage ? store.damagedFiles() : []
     this.hasBlockDamage = false
+    if (damages.length > 0) await check.noteReported(['blocks'])
     await check.aside.link(damages)
     const { replicas, kept: _, ...record } = check.record
     // An earlier release may have marked the Raft state as outdated without recording the loss.

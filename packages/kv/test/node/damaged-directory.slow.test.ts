@@ -2,6 +2,7 @@ import { CassioClient } from '@cassiopeia/client'
 import { keyHash } from '@cassiopeia/protocol'
 import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
 import { partsOf } from '../replication/transactions/internals'
+import { acceptAsReported } from './acceptance'
 
 async function play(
   nodes: number,
@@ -29,7 +30,7 @@ async function lose(cluster: SimulatedCluster, ...files: string[]): Promise<void
 }
 
 async function acceptDamage(cluster: SimulatedCluster, node: number): Promise<void> {
-  cluster.machine(node).disk.put('/data/accept-damage', Buffer.alloc(0))
+  acceptAsReported(cluster.machine(node).disk)
   await cluster.restart(node)
 }
 

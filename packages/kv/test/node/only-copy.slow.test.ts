@@ -1,5 +1,6 @@
 import { CassioClient } from '@cassiopeia/client'
 import { loadSalvage, type SimulatedCluster, startCluster } from '@cassiopeia/server'
+import { acceptAsReported } from './acceptance'
 
 const KEYS = Array.from({ length: 50 }, (_, i) => `key-${i}`)
 
@@ -161,7 +162,7 @@ test('only copy: a loss is accepted while only copies move to the node: it serve
     await cluster.simulation.sleep(5)
     cluster.kill(1)
     cluster.machine(1).disk.flipBit('/data/promises', 0)
-    cluster.machine(1).disk.put('/data/accept-damage', Buffer.alloc(0))
+    acceptAsReported(cluster.machine(1).disk)
     await cluster.restart(1)
     await cluster.simulation.sleep(30_000)
     expect(cluster.node(1).unreadiness()).toBeUndefined()

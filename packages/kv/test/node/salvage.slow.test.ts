@@ -3,6 +3,7 @@ import { CassioClient } from '@cassiopeia/client'
 import { sum } from '@cassiopeia/protocol'
 import { loadSalvage, type SimulatedCluster, startCluster } from '@cassiopeia/server'
 import { partsOf } from '../replication/transactions/internals'
+import { acceptAsReported } from './acceptance'
 
 const KEYS = Array.from({ length: 50 }, (_, i) => `key-${i}`)
 const timeoutMs = 20_000
@@ -33,7 +34,7 @@ class Stage {
   }
 
   accept(node = 0): Promise<void> {
-    this.cluster.machine(node).disk.put('/data/accept-damage', Buffer.alloc(0))
+    acceptAsReported(this.cluster.machine(node).disk)
     return this.start(node)
   }
 

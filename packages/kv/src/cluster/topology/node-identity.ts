@@ -27,7 +27,18 @@ export interface GivenPlace {
   readonly lane?: number | undefined
 }
 
-export interface IdentityRecord extends Omit<NodeIdentity, 'diskMark'>, FoundingSettings {}
+export interface IdentityRecord extends Omit<NodeIdentity, 'diskMark'>, FoundingSettings {
+  /** See `leastMarkGeneration`. Earlier releases drop this field when they start. */
+  readonly marksFrom?: number
+}
+
+/**
+ * Watermarks count if this generation or a later one has stored them. So they outlast a start that
+ * ends before it has stored its own.
+ */
+export function leastMarkGeneration({ generation, marksFrom }: IdentityRecord): number {
+  return marksFrom ?? generation
+}
 
 export function identityPath(dataDirectory: string): string {
   return `${dataDirectory}/identity`
@@ -75,7 +86,9 @@ export async function openIdentity(
   ports: { disk: Disk; random: Random },
   place: GivenPlace = {},
   checked?: { readonly diskMark: DiskMark; readonly generationMin: number },
-): Promise<NodeIdentity & { commit(isRepairing?: boolean): Promise<void> }> {
+): Promise<
+  NodeIdentity & { commit(isRepairing?: boolean, keepsWatermarks?: boolean): Promise<void> }
+> {
   const { disk, random } = ports
   const known = await readIdentity(disk, dataDirectory)
   const mapBytes = await readRecord(disk, clusterMapPath(dataDirectory))
@@ -90,8 +103,9 @@ export async function openIdentity(
     generation: Math.max(known?.generation ?? 0, checked?.generationMin ?? 0, ...generations) + 1,
   }
   diskMark.nodeId = identity.nodeId
-  const record: IdentityRecord = { ...founding, ...identity }
-  const commit = async (isRepairing = false): Promise<void> => {
+  const commit = async (isRepairing = false, keepsWatermarks = false): Promise<void> => {
+    const marks = keepsWatermarks && known && { marksFrom: leastMarkGeneration(known) }
+    const record: IdentityRecord = { ...founding, ...identity, ...marks }
     try {
       await writeIdentity(disk, dataDirectory, record, isRepairing)
     } catch (error) {
