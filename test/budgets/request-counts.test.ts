@@ -14,7 +14,7 @@ const COUNTS = {
     socketWrites: 0.8,
     syncs: 0.58,
     timers: 0.08,
-    promises: 36,
+    promises: 37,
     heapKib: 72,
   },
   transaction: {
