@@ -55,6 +55,16 @@ test('select: large rows: a page ends at its bound, and a result without pages i
   await expect(tooMany(store)).rejects.toThrow('larger than 64 MiB')
 })
 
+test('select: large rows are sorted: only those within the LIMIT count for the size', async () => {
+  const store = new MemoryTables()
+  const data = Buffer.alloc(RESULT_BYTES_MAX / 96)
+  await prepare('UPDATE t SET data = ? WHERE k IN (0, 1) AND c = 0')(store, { values: [data] })
+  const select = (limit: number) =>
+    prepare(`SELECT ${repeated(50, 'data')} FROM t WHERE k IN (0, 1) ORDER BY c LIMIT ${limit}`)
+  expect((await select(1)(store))!.rows.length).toBe(1)
+  await expect(select(2)(store)).rejects.toThrow('larger than 64 MiB')
+})
+
 // test/budgets/cql.test.ts sends such requests in their full size to a real node.
 describe('short requests that stand for much work', () => {
   test.each([

@@ -12,6 +12,8 @@ import type { Query } from './query'
 export const PAGE_BYTES_MAX = 8 * 2 ** 20
 /** The size above which a result without pages is refused, since it is held in memory at once. */
 export const RESULT_BYTES_MAX = 64 * 2 ** 20
+/** Sorted rows may exceed that size until those beyond the `LIMIT` are dropped. */
+const UNTRIMMED_BYTES_MAX = 1.25 * RESULT_BYTES_MAX
 /** What each value of a sorted row takes in memory beside its bytes, and the row itself twice. */
 const SORTED_VALUE_BYTES = 128
 
@@ -103,7 +105,9 @@ export class ResultRows {
     this.sorted ??= []
     const clustering = first?.row?.clustering.map((value) => Buffer.from(value))
     this.sorted.push({ values, clustering })
-    if (this.sorted.length >= 2 * this.limit) this.trim(order, this.sorted)
+    if (this.sorted.length >= 2 * this.limit || this.bytes > UNTRIMMED_BYTES_MAX) {
+      this.trim(order, this.sorted)
+    }
   }
 
   /** Copies the rows out of their pages of the store, which they would otherwise keep in memory. */
@@ -125,7 +129,7 @@ export class ResultRows {
   }
 
   private checkedSize(values: readonly ResultValue[]): number {
-    return checkedSize(values, this.isPaged ? 0 : this.bytes)
+    return checkedSize(values, this.isPaged || this.query.sortOrder ? 0 : this.bytes)
   }
 
   /** The sort is stable, so equal rows stay in the order of their partitions, as in Cassandra. */
@@ -133,6 +137,7 @@ export class ResultRows {
     const sign = order.isReverse ? -1 : 1
     rows.sort((a, b) => sign * compareRows(order, a.clustering, b.clustering, this.work))
     for (const { values } of rows.splice(this.limit)) this.bytes -= sizeOf(values)
+    checkedSize([], this.bytes)
   }
 }
 
