@@ -42,6 +42,23 @@ describe('tables: indexes', () => {
     })
   })
 
+  test.each(['ASC', 'DESC'])(
+    'a slice of a large partition, %s: only its postings are read',
+    (order) => {
+      const table = `CREATE TABLE t (k int, c int, a int, PRIMARY KEY (k, c))
+      WITH CLUSTERING ORDER BY (c ${order})`
+      const options = { nodes: 1, schema: [table, sai('a')], tuning: { 'indexes.budget': 4 } }
+      return withTables(options, async (world) => {
+        await world.run('UPDATE t SET a = 1 WHERE k = 1 AND c IN ?', [numbers(ROWS / 2)])
+        const rows = numbers(20, 400).map((c) => ({ c }))
+        for (const slice of ['c >= 400 AND c <= 419', 'c > 399 AND c < 420']) {
+          const found = await cheaply(world, `SELECT c FROM t WHERE k = 1 AND ${slice} AND a = 1`)
+          expect(found).toEqual(order === 'ASC' ? rows : rows.toReversed())
+        }
+      })
+    },
+  )
+
   test('a wide range in one partition: the postings of other partitions count for its budget', () => {
     const schema = ['CREATE TABLE t (k int, c int, a int, PRIMARY KEY (k, c))', sai('a')]
     return withTables({ nodes: 1, schema, tuning: { 'indexes.budget': 4 } }, async (world) => {

@@ -4,6 +4,7 @@ import {
   BEHIND_SUFFIX,
   type CandidatesAnswer,
   isWholeToken,
+  KeyPart,
   keyWithin,
   mergeCandidates,
   type PartitionRead,
@@ -11,6 +12,7 @@ import {
   type Predicate,
   parseCursor,
   partitionPrefix,
+  placeOfRow,
   type RowPage,
   TOKEN_BYTES,
   type TokenRead,
@@ -87,7 +89,7 @@ export class IndexedReader implements TableReader {
   /** Most partitions are small, and are read without the index. */
   async readPartition(read: PartitionRead): Promise<RowPage> {
     const { reader, execution } = this
-    const { table, partitionKey } = read
+    const { table, partitionKey, ranges } = read
     if (!this.isLarge) {
       const rowsMax = Math.min(read.rowsMax, 2 * this.indexes.firstBudget)
       const page = await reader.readPartition({ ...read, rowsMax, rowsAhead: 0 }, execution)
@@ -96,14 +98,17 @@ export class IndexedReader implements TableReader {
     }
     const scan = (rowsMax: number) => reader.readPartition({ ...read, rowsMax }, execution)
     const token = tokenOf(partitionKey)
-    const prefix = partitionPrefix(table, partitionKey).toString('latin1', COLOCATED_TOKEN_AT)
+    const rows = keyWithin(partitionPrefix(table, partitionKey), KeyPart.rows)
+    const textOf = (values: readonly Buffer[]) =>
+      Buffer.concat([rows, placeOfRow(table, values)]).toString('latin1', COLOCATED_TOKEN_AT)
+    const to = textOf(ranges.at(-1)!.end) + BEHIND_SUFFIX
     const rest = {
       lowest: token,
       highest: token,
       skipsPartition: false,
       partitionRowsMax: Infinity,
     }
-    return this.page({ ...read, ...rest }, prefix, prefix + BEHIND_SUFFIX, scan, true)
+    return this.page({ ...read, ...rest }, textOf(ranges[0]!.start), to, scan, true)
   }
 
   private async page(
