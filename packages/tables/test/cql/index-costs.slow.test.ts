@@ -65,6 +65,18 @@ test('indexes: many small rows in another datacenter: few round trips', () => {
   })
 })
 
+test('indexes: most rows match: the query changes to a scan, and returns each row once', () => {
+  const options = { nodes: 1, schema: [TABLE, INDEXES[0]!], tuning: { 'indexes.budget': 4 } }
+  return withTables(options, async (world) => {
+    await world.run('UPDATE t SET a = 1 WHERE k IN ?', [numbers(600)])
+    await world.run('UPDATE t SET a = 2 WHERE k IN ?', [numbers(200)])
+    const expected = (await world.run('SELECT k, a FROM t')).filter(({ a }) => a === 1)
+    const reads = jest.spyOn(RowStore.prototype, 'readOnlyRow')
+    expect(await world.run('SELECT k, a FROM t WHERE a = 1')).toEqual(expected)
+    expect(reads.mock.calls.length).toBeLessThan(100)
+  })
+})
+
 test('indexes: large rows follow small ones: all come once, and memory stays bounded', () => {
   const table = TABLE.replace('b int', 'b blob')
   return withTables({ nodes: 1, schema: [table, INDEXES[0]!, VIEW] }, async (world, cluster) => {

@@ -36,6 +36,8 @@ const ROW_POSTINGS = 8
 const BUDGET_MAX = 2 ** 20
 /** Beside an equality, a larger range costs more than the rows of one answer that it could save. */
 const EQUALITY_BUDGET_MAX = 2 ** 14
+/** Reading a candidate by its key costs about as much as scanning this many rows. */
+const CANDIDATE_ROWS = 4
 /** A node's own store answers without a turn of the event loop, so the reader pauses itself. */
 const TURN_READS = 256
 
@@ -48,6 +50,8 @@ const TURN_READS = 256
  * 3. Replicas walk a whole range for each request, or decline it. So scan about as long as they
  *    have searched before the next request, and double a budget that was too small. A range then
  *    costs only a few times as much as the cheaper of the two ways.
+ * 4. A scan needs far fewer round trips than waves do. So try one after many reads, and go on
+ *    scanning while the candidates are dense. Otherwise double the reads before the next trial.
  *
  * A page may have up to twice `rowsMax` rows, so that it need not end within a CQL partition.
  * Order and cursors are those of a scan, so a query may change between both ways at any row.
@@ -65,6 +69,11 @@ export class IndexedReader implements TableReader {
   /** Step 3. It is infinite if no index is built. */
   private rowsToScan = 0
   private isLarge = false
+  /** Step 4. The reads of all waves, and their number at which a scan is tried. */
+  private allReads = 0
+  private trialReads: number
+  /** Step 4. The last scan has paid if it has left at most this many candidates in the queue. */
+  private leftMax = Infinity
 
   constructor(
     private readonly reader: TableReader,
@@ -76,6 +85,7 @@ export class IndexedReader implements TableReader {
     this.predicates = prepared.map(({ bind }) => bind(execution))
     this.hasEquality = !prepared[0]!.isRange
     this.budget = indexes.firstBudget * (this.hasEquality ? 1 : ROW_POSTINGS)
+    this.trialReads = CANDIDATE_ROWS * indexes.firstBudget
     this.waves = new Waves(execution, limit)
   }
 
@@ -125,6 +135,8 @@ export class IndexedReader implements TableReader {
       const after = read.after.toString('latin1')
       this.skipTo((read.skipsPartition ? partitionOfCandidate(after) : after) + BEHIND_SUFFIX)
     }
+    if (this.queue.length > this.leftMax) this.trialReads = 2 * this.allReads
+    this.leftMax = Infinity
     for (let round = 0; this.queue.length > 0 || this.frontier < to; round += 1) {
       if (round > 1) execution.onProgress?.()
       if (this.reads >= TURN_READS) {
@@ -135,6 +147,11 @@ export class IndexedReader implements TableReader {
       if (first !== undefined && (this.queue.length >= read.rowsMax || !this.isCut(first, to))) {
         // A token may have several partitions.
         if (isOnePartition && isWholeToken(first)) return scan(read.rowsMax, read.lowest)
+        if (this.allReads >= this.trialReads && this.queue.length >= this.indexes.firstBudget) {
+          const rowsMax = Math.min(read.rowsMax, CANDIDATE_ROWS * this.queue.length)
+          this.leftMax = this.queue.length - rowsMax / CANDIDATE_ROWS
+          return scan(rowsMax, tokenOfCandidate(first))
+        }
         const page = await this.wave(read, to)
         if (page !== undefined) return page
         continue
@@ -189,6 +206,7 @@ export class IndexedReader implements TableReader {
   private async wave(read: TokenRead, to: string): Promise<RowPage | undefined> {
     const groups = this.nextGroups(read.rowsMax, to)
     this.reads += groups.length
+    this.allReads += groups.length
     const open = read.snapshot && partitionOfCandidate(read.after!.toString('latin1'))
     const fresh = { ...read, snapshot: undefined }
     const pages = await this.waves.read(groups, (group, execution) => {
