@@ -13,8 +13,14 @@ type CreateTable = Extract<SchemaStatement, { kind: 'createTable' }>
 const TABLE_NAME = /^\w{1,222}$/
 const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i
 
-/** @param newId The table's id, unless the statement gives one. */
-export function createTable(draft: KeyspaceDraft, statement: CreateTable, newId: string): void {
+export interface IdContext {
+  /** The id for a new table, unless the statement gives one, as 32 hexadecimal digits. */
+  readonly tableId: string
+  /** The ids of the keyspaces that are not dropped, by name. */
+  readonly keyspaceIds: ReadonlyMap<string, number>
+}
+
+export function createTable(draft: KeyspaceDraft, statement: CreateTable, ids: IdContext): void {
   const { name } = statement.name
   const declared = declaredColumns(statement)
   if ((draft.table(name) ?? draft.tableOfView(name)) !== undefined) {
@@ -26,12 +32,13 @@ export function createTable(draft: KeyspaceDraft, statement: CreateTable, newId:
   }
   const given = propertiesByName(statement.properties, [...TABLE_OPTION_NAMES, 'id'])
   const options = newOptions(given)
-  const id = givenId(given) ?? newId
+  const id = givenId(given) ?? ids.tableId
   const number = draft.numbers.next()
   const columns = storedColumns(draft, statement, declared)
   const table = { name, id, number, columns, options, indexes: [], dropped: [], filling: undefined }
   checkTable(table, draft.types)
   checkTableName(name)
+  draft.releaseTableId(id, ids.tableId, ids.keyspaceIds)
   if (draft.hasTableId(id)) throw alreadyExists(draft.name, name)
   draft.setTable(table)
 }

@@ -1,5 +1,5 @@
 /** The statements that would create a part of the schema, in the very words of Cassandra 5.0. */
-import { quoteName, quoteString, whereText } from '../syntax'
+import { quoteName, quoteString, quoteTypeName, whereText } from '../syntax'
 import { type CqlType, typeText, type UserType } from '../types'
 import { inDescribedOrder } from './build-table'
 import { indexTargetText } from './edit-indexes'
@@ -19,7 +19,7 @@ export function keyspaceText({ name, kind, replication, isDurable }: SchemaKeysp
 
 export function userTypeText(type: UserType): string {
   const fields = type.fieldNames.map((name, at) => definition(name, type.parts[at]!, false))
-  return `CREATE TYPE ${fullName(type)} ${block(fields)};`
+  return `CREATE TYPE ${quoteName(type.keyspace)}.${quoteTypeName(type.name)} ${block(fields)};`
 }
 
 /** @param withInternals Adds the table's id, and the columns that were dropped. */
@@ -33,8 +33,10 @@ export function tableText(table: Table, withInternals: boolean): string {
   )
   let alterations = ''
   for (const { name: column, type, isStatic, timestamp } of dropped) {
-    alterations += `\nALTER TABLE ${name} DROP ${quoteName(column)} USING TIMESTAMP ${timestamp};`
     const again = table.columnsByName.get(column)
+    // A key column that was renamed to this name cannot be dropped.
+    if (again?.kind === 'partition' || again?.kind === 'clustering') continue
+    alterations += `\nALTER TABLE ${name} DROP ${quoteName(column)} USING TIMESTAMP ${timestamp};`
     if (again === undefined) lines.push(definition(column, types.resolve(type), isStatic))
     else alterations += `\nALTER TABLE ${name} ADD ${definition(column, again.type, isStatic)};`
   }
@@ -48,7 +50,9 @@ export function tableText(table: Table, withInternals: boolean): string {
 
 export function viewText(view: Table, withInternals: boolean): string {
   const { table, stored } = view.viewOf!
-  const names = stored.regulars ? view.columns.map(({ name }) => quoteName(name)) : ['*']
+  // `*` would be refused once the table has a static column.
+  const isListed = stored.regulars !== null || table.hasStatics
+  const names = isListed ? view.columns.map(({ name }) => quoteName(name)) : ['*']
   const options = optionTexts(stored.options).filter((text) => !text.startsWith('default_time'))
   const lines = [
     `CREATE MATERIALIZED VIEW ${fullName(view)} AS`,
@@ -107,7 +111,7 @@ function block(lines: readonly string[]): string {
   return `(\n    ${lines.join(',\n    ')}\n)`
 }
 
-function fullName({ keyspace, name }: Table | UserType): string {
+function fullName({ keyspace, name }: Table): string {
   return `${quoteName(keyspace)}.${quoteName(name)}`
 }
 

@@ -1,7 +1,7 @@
 import { invalid } from '../common/errors'
 import type { SchemaStatement } from '../syntax'
 import { alterTable } from './alter-table'
-import { createTable } from './create-table'
+import { createTable, type IdContext } from './create-table'
 import { createIndex, tableOfIndex } from './edit-indexes'
 import { alterType, createType, dropType } from './edit-types'
 import { alterView, createView, refuseWithViews } from './edit-views'
@@ -14,16 +14,12 @@ import type { StoredSchema } from './stored'
 export type KeyspaceStatement = Extract<SchemaStatement, { keyspace: string }>
 export type TableStatement = Exclude<SchemaStatement, KeyspaceStatement>
 
-export interface EditContext {
-  /** The ids of the keyspaces that are not dropped, by name. */
-  readonly keyspaceIds: ReadonlyMap<string, number>
+export interface EditContext extends IdContext {
   /** The connection's keyspace. */
   readonly keyspace: string | undefined
   readonly wallMs: number
   /** The time of the cluster's stamps. Default: `wallMs`. */
   readonly stampTimeMs?: number | undefined
-  /** The id for a new table, as 32 hexadecimal digits. */
-  readonly tableId: string
   /** The cluster's feature level. Default: the highest. */
   readonly featureLevel?: number | undefined
   warn(message: string): void
@@ -86,7 +82,7 @@ function apply(draft: KeyspaceDraft, statement: TableStatement, context: EditCon
   const type = draft.userType(name)
   switch (statement.kind) {
     case 'createTable':
-      createTable(draft, statement, context.tableId)
+      createTable(draft, statement, context)
       return { change: 'CREATED', target: 'TABLE', name }
     case 'alterTable':
       if (table === undefined) return missing('Table')

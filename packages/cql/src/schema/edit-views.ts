@@ -6,7 +6,7 @@ import { invalid } from '../common/errors'
 import { NOT_NULL, type Properties, type SchemaStatement, type ViewRelation } from '../syntax'
 import { hasCounters } from './build-table'
 import { checkTable, isKeyColumn } from './check-table'
-import { checkTableName, givenId } from './create-table'
+import { checkTableName, givenId, type IdContext } from './create-table'
 import type { KeyspaceDraft } from './keyspace-draft'
 import { propertiesByName } from './properties'
 import { alreadyExists } from './refusals'
@@ -18,7 +18,7 @@ type CreateView = Extract<SchemaStatement, { kind: 'createView' }>
 export function createView(
   draft: KeyspaceDraft,
   statement: CreateView,
-  context: { readonly tableId: string; warn(message: string): void },
+  context: IdContext & { warn(message: string): void },
 ): void {
   const { name } = statement.name
   if ((statement.table.keyspace ?? draft.name) !== draft.name) {
@@ -41,6 +41,7 @@ export function createView(
   const edited = { ...table, views: [...(table.views ?? []), view] }
   checkTable(edited, draft.types)
   checkTableName(name)
+  draft.releaseTableId(id, context.tableId, context.keyspaceIds)
   if (draft.hasTableId(id)) throw alreadyExists(draft.name, name)
   draft.setTable(edited)
 }

@@ -18,7 +18,7 @@ export class KeyspaceDraft {
   private readonly original: StoredKeyspace
 
   constructor(
-    readonly schema: StoredSchema,
+    private schema: StoredSchema,
     id: number,
     readonly name: string,
   ) {
@@ -48,6 +48,26 @@ export class KeyspaceDraft {
   hasTableId(id: string): boolean {
     const has = (table: StoredTable) => [table, ...(table.views ?? [])].some((one) => one.id === id)
     return this.schema.keyspaces.some(({ tables }) => tables.some(has))
+  }
+
+  /**
+   * Takes an id from the table or view of a dropped keyspace, which gets `spareId` instead. The
+   * output of `DESCRIBE … WITH INTERNALS` can then run after `DROP KEYSPACE`.
+   */
+  releaseTableId(id: string, spareId: string, keyspaceIds: ReadonlyMap<string, number>): void {
+    if (id === spareId) return
+    const served = new Set(keyspaceIds.values())
+    const swap = <One extends { readonly id: string }>(one: One): One =>
+      one.id === id ? { ...one, id: spareId } : one
+    const release = (table: StoredTable): StoredTable => ({
+      ...swap(table),
+      views: table.views?.map(swap),
+      filling: table.filling && release(table.filling),
+    })
+    const keyspaces = this.schema.keyspaces.map((each) =>
+      served.has(each.id) ? each : { ...each, tables: each.tables.map(release) },
+    )
+    this.schema = { ...this.schema, keyspaces }
   }
 
   /** Adds or replaces a table. */

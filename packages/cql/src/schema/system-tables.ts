@@ -102,7 +102,8 @@ export function systemKeyspaces(): SchemaKeyspace[] {
       const { statement } = parseStatement(`CREATE TABLE ${definition}`)
       invariant(statement.kind === 'createTable', 'a system table is defined by CREATE TABLE')
       const hash = createHash('sha256').update(`${name}.${statement.name.name}`)
-      createTable(draft, statement, hash.digest('hex').slice(0, 32))
+      const tableId = hash.digest('hex').slice(0, 32)
+      createTable(draft, statement, { tableId, keyspaceIds: new Map() })
     }
     const tables = [...draft.keyspace.tables].sort(byName).map((table) => {
       const columns = table.columns.map((column) => ({ ...column, number: nextNumber() }))

@@ -1,7 +1,7 @@
 import type { Cursor } from './cursor'
 import { leftOut } from './left-out'
 import type { QualifiedName, TypeSyntax } from './tree'
-import { FUTURE_TYPE_WORDS, NATIVE_TYPE_WORDS, SELECTOR_WORDS } from './words'
+import { isReservedTypeName, NATIVE_TYPE_WORDS } from './words'
 
 export function typeSyntax(cursor: Cursor): TypeSyntax {
   const { kind, key } = cursor.token
@@ -61,8 +61,6 @@ export function nativeType(cursor: Cursor): TypeSyntax {
 
 export function userTypeName(cursor: Cursor): QualifiedName {
   const { key } = cursor.peek(cursor.peek(1).key === '.' ? 2 : 0)
-  if (NATIVE_TYPE_WORDS.has(key) || SELECTOR_WORDS.has(key) || FUTURE_TYPE_WORDS.has(key)) {
-    throw cursor.error(`Invalid (reserved) user type name ${key}`)
-  }
+  if (isReservedTypeName(key)) throw cursor.error(`Invalid (reserved) user type name ${key}`)
   return cursor.qualifiedName('a type')
 }

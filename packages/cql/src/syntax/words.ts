@@ -36,6 +36,15 @@ export function quoteName(name: string): string {
   return `"${name.replaceAll('"', '""')}"`
 }
 
+export function isReservedTypeName(name: string): boolean {
+  return NATIVE_TYPE_WORDS.has(name) || SELECTOR_WORDS.has(name) || FUTURE_TYPE_WORDS.has(name)
+}
+
+/** Without its quotes, a user type such as `"date"` would be taken for the native type. */
+export function quoteTypeName(name: string): string {
+  return isReservedTypeName(name) ? `"${name}"` : quoteName(name)
+}
+
 export function quoteString(text: string): string {
   return `'${text.replaceAll("'", "''")}'`
 }

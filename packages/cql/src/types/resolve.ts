@@ -1,6 +1,6 @@
 /** Turns a type as it is written into a `CqlType`, and back. */
 import { invalid } from '../common/errors'
-import { type QualifiedName, quoteName, type TypeSyntax } from '../syntax'
+import { type QualifiedName, quoteTypeName, type TypeSyntax } from '../syntax'
 import type { CqlType, NativeName, NativeType, UserType } from './type'
 
 const NATIVE_NAMES: readonly NativeName[] = [
@@ -85,7 +85,7 @@ export function typeText(type: CqlType): string {
   if (!('isFrozen' in type)) return type.kind
   const text =
     type.kind === 'user'
-      ? quoteName(type.name)
+      ? quoteTypeName(type.name)
       : `${type.kind}<${innerTypes(type).map(typeText).join(', ')}>`
   return type.isFrozen ? `frozen<${text}>` : text
 }

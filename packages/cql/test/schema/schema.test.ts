@@ -291,3 +291,24 @@ test('schema: format 1 with a raised grace period: keeps the time of the oldest 
   expect(keyspaces[0]!.tables).toMatchObject([{ name: 't', batchesFromMs: 1_800_000_000_000 }])
   expect(encodeSchema(keyspaces)).toEqual(content)
 })
+
+test.each([
+  ['create type d."date" (y int)', 'create table d.t (k int primary key, v "date")'],
+  [
+    'create table d.t (k int, c int, v int, primary key (k, c))',
+    'alter table d.t drop v',
+    'alter table d.t rename c to v',
+  ],
+  [
+    'create table d.t (k int, c int, primary key (k, c))',
+    'create materialized view d.m as select * from d.t where k > 0 and c > 0 primary key (c, k)',
+    'alter table d.t add s int static',
+  ],
+])('schema: DESCRIBE after %s: its statements create the same schema', (...statements) => {
+  const scriptOf = ({ schema }: Edited) =>
+    described(schema, 'describe keyspace d with internals')
+      .slice(1)
+      .flatMap((row) => row[3]!.split(';\n'))
+  const script = scriptOf(new Edited(...statements))
+  expect(scriptOf(new Edited(...script))).toEqual(script)
+})

@@ -44,3 +44,17 @@ deepTest(
     })
   },
 )
+
+test('dead tables: a keyspace is dropped: its description with ids creates it again', () => {
+  const schema = [
+    'CREATE TABLE t (k int, c int, PRIMARY KEY (k, c))',
+    'CREATE MATERIALIZED VIEW m AS SELECT * FROM t WHERE k > 0 AND c > 0 PRIMARY KEY (c, k)',
+  ]
+  return withTables({ nodes: 1, schema }, async (world) => {
+    const describe = () => world.run('DESCRIBE KEYSPACE ks WITH INTERNALS')
+    const rows = await describe()
+    await world.run('DROP KEYSPACE ks')
+    for (const row of rows) await world.run(row.create_statement as string)
+    expect(await describe()).toEqual(rows)
+  })
+})
