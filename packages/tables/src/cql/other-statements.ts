@@ -39,14 +39,15 @@ export async function runOther(
     session.keyspace = name
     return encodeSetKeyspace(request, name)
   }
-  const schema = tables.schema.current
   if (statement.kind === 'describe') {
     const clusterName = clusterNameOf(node.view.map)
-    const { columns, rows } = describeSchema(statement, schema, {
-      keyspace,
-      clusterName,
-      rangeOwnership: ({ id }) => rangeOwners(node.view, id, (message) => request.warn(message)),
-    })
+    const describe = async () =>
+      describeSchema(statement, tables.schema.current, {
+        keyspace,
+        clusterName,
+        rangeOwnership: ({ id }) => rangeOwners(node.view, id, (message) => request.warn(message)),
+      })
+    const { columns, rows } = await describe().catch(() => catchUp(tables.parts).then(describe))
     return encodeRows(request, { columns, rows, pagingState: undefined })
   }
   const check = () =>

@@ -38,7 +38,7 @@ import {
   type Stamper,
   usesShortcut,
 } from '@cassiopeia/kv'
-import type { ConsistencyCode } from '@cassiopeia/protocol'
+import { CassioError, type ConsistencyCode } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
 import { BatchLog } from './batch-log'
 import { CellWriter, checkSize } from './cell-writer'
@@ -93,12 +93,14 @@ export class RowStore implements TableStore {
   readonly sources: SourceContext
   private readonly node: NodeContext
   private readonly writer: CellWriter
+  private readonly schema: () => Schema
   private readonly usage: Ports['usage']
   private readonly readsRowsByKey: boolean
 
   constructor(parts: RowStoreParts) {
     const { node, ports, store, calls, serial } = parts
     this.node = node
+    this.schema = parts.schema
     this.usage = ports.usage
     this.writer = new CellWriter(node, parts.stamper, tuningOf(ports))
     this.batches = new BatchLog(parts, this.writer)
@@ -279,9 +281,39 @@ export class RowStore implements TableStore {
     }
     const mutations = writer.mutationsOf(cells)
     writer.checkReplicas(mutations, level)
-    return type === 'BATCH' && mutations.size > 1
-      ? this.batches.write(writes, mutations, level, execution)
-      : writer.writeAll(mutations, level, deadlineMs)
+    const writing =
+      type === 'BATCH' && mutations.size > 1
+        ? this.batches.write(writes, mutations, level, execution)
+        : writer.writeAll(mutations, level, deadlineMs)
+    if (writes.every(({ table }) => table === writes[0]!.table)) return writing
+    return writing.catch((error: unknown) => this.writeAgain(writes, type, execution, error))
+  }
+
+  /**
+   * Repeats a batch after `TRUNCATE` has replaced one of its tables. Its statements cannot begin
+   * again, because they would add items to the other tables' lists twice. These writes keep their
+   * timestamps and entries.
+   */
+  private async writeAgain(
+    writes: readonly RowWrite[],
+    type: WriteType,
+    execution: Execution,
+    error: unknown,
+  ): Promise<void> {
+    const schema = this.schema()
+    const moved = writes.map((write) => {
+      const { keyspace, name, number, columns } = write.table
+      const present = schema.isDead(number) && schema.keyspaces.get(keyspace)?.tables.get(name)
+      // Only `TRUNCATE` keeps the numbers of the columns.
+      if (!present || present.columns[0]!.number !== columns[0]!.number) return write
+      return { ...write, table: { ...write.table, number: present.number } }
+    })
+    if (moved.every((write, at) => write === writes[at])) throw error
+    execution.work?.reset()
+    await this.write(moved, type, execution).catch((second: unknown) => {
+      const isUntouched = error instanceof CassioError && error.applied === 'none'
+      throw isUntouched ? second : error
+    })
   }
 
   private async readPage<Read extends PartitionRead | TokenRead>(

@@ -168,3 +168,31 @@ test('tables, schema: most voters hang: writes with a default TTL do not wait fo
     expect(clock.monotonicMs() - startMs).toBeLessThan(500)
   })
 })
+
+test('tables, schema: a node has missed a table: DESCRIBE finds it', () =>
+  withTables({}, async (world, cluster) => {
+    const [admin, late] = [world.newSession([0]), await world.connect(followerOf(cluster))]
+    const create = () => cluster.run(admin.run(schema[0]!))
+    const answer = await whileBehind(cluster, create, () => late.query('DESCRIBE TABLE t'))
+    expect(answer).toMatchObject({ rows: [expect.anything()] })
+  }))
+
+test.each(['', 'UNLOGGED'])(
+  'tables, schema: TRUNCATE overtakes a %s batch of two tables: it is applied once',
+  (kind) => {
+    const lists = [schema[0]!, 'CREATE TABLE u (k int PRIMARY KEY, l list<int>)']
+    return withTables({ schema: lists }, async (world, cluster) => {
+      const [admin, late] = [world.newSession([0]), await world.connect(followerOf(cluster))]
+      const truncate = () => {
+        admin.run('TRUNCATE t').catch(() => {})
+        return cluster.advance(500)
+      }
+      const batch = `BEGIN ${kind} BATCH ${INSERT}; UPDATE u SET l = l + [7] WHERE k = 2 APPLY BATCH`
+      await whileBehind(cluster, truncate, () => late.query(batch, [], QUORUM))
+      // By then the record of the first attempt has been finished too.
+      await cluster.advance(16_000)
+      expect(await world.run('SELECT v FROM t', [], QUORUM)).toEqual([{ v: 1 }])
+      expect(await world.run('SELECT l FROM u', [], QUORUM)).toEqual([{ l: [7] }])
+    })
+  },
+)
