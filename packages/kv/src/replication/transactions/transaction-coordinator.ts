@@ -380,7 +380,7 @@ export class TransactionCoordinator {
     }
     invariant(view.missing.size === 0, 'only runs that have found all their keys are committed')
     if (this.ports.tracing !== undefined) carrySpans(this.ports.tracing, jobs, view)
-    const isOutdated = attempts === 0 && !locksFirst ? this.stallCheck(batch, view) : undefined
+    const isOutdated = attempts === 0 && !locksFirst ? this.stallCheck(view) : undefined
     const committed = await this.commits.commit(view, decide, endOf(batch), held, isOutdated)
     if (committed === undefined || (view.written.length === 0 && !fitsMap())) {
       for (const job of jobs) job.mayBeDone = false
@@ -395,16 +395,15 @@ export class TransactionCoordinator {
   /**
    * Returns whether a stall has used up half of a period that the programs have started. They then
    * run again, or a lock could be granted when it has expired already. This is only for a first
-   * attempt that has time for a second one, so that a slow cluster still commits.
+   * attempt, so that a slow cluster still commits.
    */
-  private stallCheck(batch: Batch<Job>, { shortestTimerMs }: TransactionView): () => boolean {
+  private stallCheck({ shortestTimerMs }: TransactionView): () => boolean {
     if (shortestTimerMs === Number.POSITIVE_INFINITY) return () => false
     const { time } = this.ports
     const ranMs = time.refresh()
     const stallMs = STALL_MS + ATTEMPT_TRIPS * this.serial.longestTripMs
     const fromMs = ranMs + Math.max(stallMs, shortestTimerMs / 2)
-    const untilMs = (ranMs + Math.min(...batch.jobs.map((job) => job.deadlineMs))) / 2
-    return () => time.refresh() > fromMs && time.nowMs < untilMs
+    return () => time.refresh() > fromMs
   }
 
   /**
