@@ -37,7 +37,7 @@ import type { CommandSpec, KeyPlan } from '../../command'
 import { timedAtRun } from '../../key-command'
 import { NO_ARRAY, OK, type Reply, ReplyError, same } from '../../protocol/reply'
 import { type KeySubcommand, keyFamily } from '../common/key-family'
-import { changingStream, delivering, readingStream, streamCommand } from './stream-operations'
+import { changingStream, readingStream, recordingTime, streamCommand } from './stream-operations'
 
 const GROUP = argument('group')
 const CONSUMER = argument('consumer')
@@ -100,12 +100,14 @@ const SUBCOMMANDS: Readonly<Record<string, KeySubcommand>> = {
     arity: 5,
     arguments: [GROUP, CONSUMER],
     summary: 'Creates a consumer.',
-    plan: ([name, consumer], { wallMs }, key) =>
-      inGroup(
-        name!,
-        (present) => missingError(present, key, name!),
-        (group) => group.createConsumer(consumer!, wallMs),
-        same,
+    plan: ([name, consumer], { clock }, key) =>
+      recordingTime(
+        inGroup(
+          name!,
+          (present) => missingError(present, key, name!),
+          (group) => group.createConsumer(consumer!, clock.wallMs()),
+          same,
+        ),
       ),
   },
   delconsumer: {
@@ -186,7 +188,7 @@ export const STREAM_GROUP_COMMANDS: readonly CommandSpec[] = [
     {
       summary: 'Transfers pending entries to another consumer.',
       plan: timedAtRun(([name, consumer, idle, ...rest], { wallMs }, key) =>
-        delivering(
+        recordingTime(
           changingStream((present) => {
             const group = findGroup(present, name!)
             if (group === undefined) throw noGroup(key, name!)
@@ -221,7 +223,7 @@ export const STREAM_GROUP_COMMANDS: readonly CommandSpec[] = [
             deleted.map(formatId),
           ],
         )
-        return delivering(claim)
+        return recordingTime(claim)
       }),
     },
   ),

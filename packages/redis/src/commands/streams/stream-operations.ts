@@ -34,8 +34,8 @@ export function streamCommand(spec: Omit<KeyCommandSpec, 'group'>): CommandSpec 
   return keyCommand({ ...spec, group: 'stream', plan: drains ? plan : spec.plan })
 }
 
-/** Marks an operation that delivers entries, and so starts their idle time. */
-export function delivering(operation: KeyOperation<Reply>): KeyOperation<Reply> {
+/** Marks an operation that stores the present time: in a new id, or as the start of an idle time. */
+export function recordingTime(operation: KeyOperation<Reply>): KeyOperation<Reply> {
   return (found) => ({ ...operation(found), startsTimer: true })
 }
 

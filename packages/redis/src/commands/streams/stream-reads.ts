@@ -46,7 +46,7 @@ import type { PlanContext } from '../../resp-gateway'
 import type { RespSession } from '../../resp-session'
 import type { Demand, KeyWaiter } from '../../watching/key-waiters'
 import { seemsToHold, waitUntil } from '../blocking/wait-until'
-import { changingStream, delivering, streamOf } from './stream-operations'
+import { changingStream, recordingTime, streamOf } from './stream-operations'
 
 const BLOCK = optional(argument('milliseconds', 'integer', 'BLOCK'))
 const STREAMS = { ...block('streams', many(KEY), many(ID)), token: 'STREAMS' }
@@ -308,7 +308,7 @@ function deliverOperation(
   return (at) => {
     const found = operations.flatMap((operation, i): Found[] => {
       const key = request.keys[i]!
-      const entries = at.update(key, delivering(operation))
+      const entries = at.update(key, recordingTime(operation))
       return entries === undefined ? [] : [[key, entries]]
     })
     return answer(found, version) ?? NO_ARRAY

@@ -30,7 +30,7 @@ import {
 } from '../../arguments/stream-arguments'
 import type { CommandSpec, KeyPlan } from '../../command'
 import { NO_ARRAY, OK, same } from '../../protocol/reply'
-import { changingStream, readingStream, streamCommand } from './stream-operations'
+import { changingStream, readingStream, recordingTime, streamCommand } from './stream-operations'
 
 export const STREAM_COMMANDS: readonly CommandSpec[] = [
   command(
@@ -45,7 +45,7 @@ export const STREAM_COMMANDS: readonly CommandSpec[] = [
     ],
     'Adds an entry. Returns its id.',
     (args, context) => {
-      const { wallMs, onSqueezed } = context
+      const { clock, onSqueezed } = context
       const mustExist = wordOf(args[0]) === 'NOMKSTREAM'
       const given = mustExist ? args.slice(1) : args
       const { trim, rest } = parseTrim(given, context)
@@ -57,15 +57,14 @@ export const STREAM_COMMANDS: readonly CommandSpec[] = [
         throw refusal('The ID specified in XADD must be greater than 0-0')
       }
       const add = changingStream(
-        (present) => stream.xadd(present, wanted, fields, wallMs, trim),
+        (present) => stream.xadd(present, wanted, fields, clock.wallMs(), trim),
         ({ id, squeezed }) => {
           if (squeezed > 0) onSqueezed(squeezed)
           return formatId(id)
         },
       )
-      return (found) => {
-        return mustExist && found === undefined ? { reply: null } : add(found)
-      }
+      const timed = wanted.ms === undefined ? recordingTime(add) : add
+      return (found) => (mustExist && found === undefined ? { reply: null } : timed(found))
     },
   ),
   command('xlen', 2, ['readonly', 'fast'], [], 'Returns the number of entries.', () =>
