@@ -67,8 +67,6 @@ export function partlyDone(error: Error, done: number, all: number, what: string
 export class ReplySizeLimit {
   private left: number
   private bytes = 0
-  /** The part of `bytes` whose values are gone. Further values use it first. */
-  private spare = 0
 
   constructor(private readonly session: RespSession) {
     this.left = session.gateway.node.settings.outputBytesMax - session.outputBytes
@@ -83,18 +81,9 @@ export class ReplySizeLimit {
   /** Like `take`, but returns false instead of throwing. */
   fits(bytes: number): boolean {
     const all = bytes + REPLY_OVERHEAD_BYTES
-    if (all <= this.spare) {
-      this.spare -= all
-      return true
-    }
     this.left -= all
     this.bytes += all
     return this.left > 0 && this.session.writer.answers.gather(all)
-  }
-
-  /** Call this when all values that were counted so far have been dropped. */
-  reuse(): void {
-    this.spare = this.bytes
   }
 
   private cause(): string {

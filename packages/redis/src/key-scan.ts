@@ -43,49 +43,56 @@ export async function scanKeys(
   from: number,
   count: number,
   start?: Buffer,
-  budget: ReplySizeLimit = new ReplySizeLimit(session),
 ): Promise<KeyRange> {
-  const { gateway, login, level } = session
-  const { node } = gateway
-  const { view } = node
-  const { partitionBits } = view.table
-  const { permissions } = login
-  keyspace.check()
-  if (keyspace.id === 0 && start !== undefined && isKeyspaceKey(start)) return { keys: [], next: 0 }
-  const prefix = keyspace.id === 0 ? start : keyspace.wholePrefix(start ?? Buffer.alloc(0))
+  const { partitionBits } = session.gateway.node.view.table
   const first = keyspace.number * 2 ** partitionBits
-  // A prefix that the caller may not read gives an empty result. But if the caller may read nothing
-  // at all in this keyspace, the scan below refuses the request.
-  const isOutside = prefix !== undefined && permissions.readableWithin(prefix).isEmpty
-  if (isOutside && !permissions.readableWithin(keyspace.prefix).isEmpty)
-    return { keys: [], next: 0 }
+  const budget = new ReplySizeLimit(session)
   const keys: Buffer[] = []
   let cursor: ScanCursor = { partition: first + from }
   // Ask for one extra key: a full page does not show whether its last partition is complete.
   let limit = count + 1
   for (;;) {
-    const params = { ...cursor, level: consistencyName(level), keysOnly: true, packed: true }
-    const page = await node.scan(
-      { ...params, ...(prefix && { prefix }), limit: Math.min(limit, PAGE_CELLS_MAX) },
-      gateway.deadlineMs,
-      login,
-    )
-    const { cells } = page
-    for (let at = 0; at < cells.length; at += cellSize(cells, at)) {
-      const key = cellKey(cells, at)
+    const next = await readPage(session, keyspace, start, cursor, limit, (key) => {
       budget.take(key.length)
       keys.push(key)
-    }
+    })
     // The partition in which the page ends is incomplete. Earlier ones are complete.
-    const wholeTo = page.next?.partition ?? first + 2 ** partitionBits
-    if (page.next === undefined || wholeTo > first + from) {
+    const wholeTo = next?.partition ?? first + 2 ** partitionBits
+    if (next === undefined || wholeTo > first + from) {
       while (keys.length > 0 && partitionOfKey(keys.at(-1)!, partitionBits) >= wholeTo) keys.pop()
       const named = keyspace.id === 0 ? keys : keys.map((key) => withoutKeyspace(key))
       return { keys: named, next: wholeTo % 2 ** partitionBits }
     }
-    cursor = page.next
+    cursor = next
     limit *= PARTIAL_GROWTH
   }
+}
+
+/** Visits the whole keys of one page. Returns where to continue; undefined at the end. */
+async function readPage(
+  { gateway, login, level }: RespSession,
+  keyspace: ClientKeyspace,
+  start: Buffer | undefined,
+  cursor: ScanCursor,
+  limit: number,
+  visit: (key: Buffer) => void,
+): Promise<ScanCursor | undefined> {
+  const { permissions } = login
+  keyspace.check()
+  if (keyspace.id === 0 && start !== undefined && isKeyspaceKey(start)) return undefined
+  const prefix = keyspace.id === 0 ? start : keyspace.wholePrefix(start ?? Buffer.alloc(0))
+  // A prefix that the caller may not read gives an empty result. But if the caller may read nothing
+  // at all in this keyspace, the scan below refuses the request.
+  const isOutside = prefix !== undefined && permissions.readableWithin(prefix).isEmpty
+  if (isOutside && !permissions.readableWithin(keyspace.prefix).isEmpty) return undefined
+  const params = { ...cursor, level: consistencyName(level), keysOnly: true, packed: true }
+  const { cells, next } = await gateway.node.scan(
+    { ...params, ...(prefix && { prefix }), limit: Math.min(limit, PAGE_CELLS_MAX) },
+    gateway.deadlineMs,
+    login,
+  )
+  for (let at = 0; at < cells.length; at += cellSize(cells, at)) visit(cellKey(cells, at))
+  return next
 }
 
 /** Visits all keys of a keyspace that begin with `prefix`. Throws if the client disconnects. */
@@ -95,15 +102,13 @@ export async function forAllKeys(
   prefix: Buffer | undefined,
   visit: (key: Buffer) => void,
 ): Promise<void> {
-  const budget = new ReplySizeLimit(session)
-  let from = 0
-  do {
-    const { keys, next } = await scanKeys(session, keyspace, from, COUNT_MAX, prefix, budget)
-    keys.forEach(visit)
-    budget.reuse()
-    from = next
+  const { partitionBits } = session.gateway.node.view.table
+  const visitNamed = keyspace.id === 0 ? visit : (key: Buffer) => visit(withoutKeyspace(key))
+  let cursor: ScanCursor | undefined = { partition: keyspace.number * 2 ** partitionBits }
+  while (cursor !== undefined) {
+    cursor = await readPage(session, keyspace, prefix, cursor, COUNT_MAX, visitNamed)
     if (session.closed) throw new CassioError('CASSIO_CLOSED', 'the client has disconnected')
-  } while (from !== 0)
+  }
 }
 
 /** Runs KEYS. */
@@ -118,7 +123,8 @@ export async function listKeys(
   await forAllKeys(session, keyspace, glob.prefix, (key) => {
     if (!glob.matches(key)) return
     budget.take(key.length)
-    found.push(key)
+    // Without a copy, each key would keep its whole page in memory.
+    found.push(Buffer.from(key))
   })
   return found
 }
