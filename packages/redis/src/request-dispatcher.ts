@@ -184,8 +184,9 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     const mustWaitForMemory = this.gateway.keyService.values.isShort && order.head < order.tail
     if (mustWaitForMemory || writer.pendingBytes > TURN_ANSWER_BYTES) return false
     const spec = found instanceof Command && !isQueued ? found.spec : undefined
-    if (keyHash === EVERY_KEY && spec?.flags.includes('readonly') && writer.awaitsRoom())
-      return false
+    const hasManyValues =
+      keyHash === EVERY_KEY && (spec?.name === 'exec' || spec?.flags.includes('readonly'))
+    if (hasManyValues && writer.awaitsRoom()) return false
     const ordering = spec === undefined ? Ordering.byKey : orderingOf(spec.name, reader)
     const isInRun = spec !== undefined && this.runs.continues(spec, keyHash, ordering, reader)
     const hash = isInRun ? IN_ORDER : keyHash
