@@ -349,7 +349,6 @@ export class RespConnection
     chains.start()
     this.reader.settle(this.isHeld)
     this.setReading(this.countInput() && mayRead)
-    if (this.paused && this.isFull) this.watchReading()
     this.isServing = false
     const isDone = this.isEnding && this.writer.isIdle
     if (isDone || (this.writer.pendingBytes > 0 && !this.awaitsExec)) this.requestFlush()
@@ -368,7 +367,7 @@ export class RespConnection
     const { reader, input, isHeld } = this
     const { heldBytes } = reader
     // A blocked command may wait for days, so it is charged to `account`, not the input budget.
-    // Only a few more bytes are read meanwhile, so that no large request waits behind the command.
+    // Only a few more bytes reach `reader` meanwhile. The rest waits in `backlog` or in the socket.
     if (this.isBlocked) {
       input.count(0, 0)
       return heldBytes < INPUT_FREE_BYTES
@@ -428,6 +427,7 @@ export class RespConnection
   }
 
   private setReading(wanted: boolean): void {
+    if (!wanted && (this.isFull || this.isBlocked)) this.watchReading()
     if (this.paused !== wanted || this.closed) return
     this.paused = !wanted
     this.activeMark = this.gateway.silence.mark()

@@ -15,6 +15,8 @@ export interface BacklogOwner {
   readonly paused: boolean
   /** Whether the client must read answers before further requests begin. */
   readonly isFull: boolean
+  /** Whether a command such as BLPOP waits. The client may end that wait only after sending. */
+  readonly isBlocked: boolean
   /**
    * Whether more answers are unread than a connection may have. That happens to a prompt reader
    * too, if many large answers become ready together. They may hold values that are deleted now.
@@ -50,7 +52,7 @@ export class RequestBacklog {
     this.account = new ClientAccount(budget)
   }
 
-  /** Call this when the owner has paused because its answers are unread. */
+  /** Call this when the owner has paused because its answers are unread, or it is blocked. */
   watch(): void {
     if (this.timer !== undefined) return
     this.sentAtLastCheck = this.owner.connection.sentBytes
@@ -63,7 +65,7 @@ export class RequestBacklog {
     if (!owner.paused && chunks.length === 0) return false
     const charge = this.charge(chunk)
     chunks.push({ bytes: Buffer.alloc(chunk.length, chunk), charge })
-    if (charge === 0 || !this.isStalled) owner.connection.pause()
+    if (charge === 0 || !(this.isStalled || owner.isBlocked)) owner.connection.pause()
     return true
   }
 
@@ -115,14 +117,14 @@ export class RequestBacklog {
   private check(): void {
     const { owner } = this
     this.timer = undefined
-    const isWaiting = owner.paused && owner.isFull
-    const isStuck = isWaiting && this.isStalled
+    const isWaiting = owner.paused && (owner.isFull || owner.isBlocked)
+    const isStuck = isWaiting && owner.isFull && this.isStalled
     const last = this.chunks.at(-1)
     if (last?.charge === 0) last.charge = this.charge(last.bytes)
     const hasRoom = last?.charge !== 0
     this.fullChecks = isStuck && (!hasRoom || owner.isOverLimit) ? this.fullChecks + 1 : 0
     if (isWaiting) this.watch()
-    if (isStuck && hasRoom) owner.connection.resume()
+    if ((isStuck || owner.isBlocked) && hasRoom) owner.connection.resume()
     if (this.fullChecks < FULL_CHECKS_MAX) return
     if (owner.isOverLimit) {
       owner.onStalled()

@@ -1,6 +1,6 @@
 /** How a blocking command waits: it reads its keys at intervals, and when this node changes one. */
 
-import { type FoundValue, INPUT_FREE_BYTES } from '@cassiopeia/kv'
+import type { FoundValue } from '@cassiopeia/kv'
 import { type ConsistencyCode, ConsistencyLevel, isLocalLevel } from '@cassiopeia/protocol'
 import { NO_ARRAY, type Reply } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
@@ -69,8 +69,9 @@ export async function waitUntil(
     if (first !== undefined || session.executing) return first ?? NO_ARRAY
     session.isBlocked = true
     waiters.clients += 1
-    // `account` now pays for this command, so let the connection recount its input budget.
-    if (bytes > INPUT_FREE_BYTES) session.goOn()
+    // Let the connection recount its input budget, since `account` now pays for this command. It
+    // must also keep reading, if more requests follow.
+    session.goOn()
     let asksQuorum = true
     for (let attempt = 1; ; attempt += 1) {
       // No attempt is in progress here, so the client can rely on nothing having been taken.
