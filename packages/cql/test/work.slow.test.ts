@@ -62,7 +62,7 @@ test('select: large rows are sorted: only those within the LIMIT count for the s
   const select = (limit: number) =>
     prepare(`SELECT ${repeated(50, 'data')} FROM t WHERE k IN (0, 1) ORDER BY c LIMIT ${limit}`)
   expect((await select(1)(store))!.rows.length).toBe(1)
-  await expect(select(2)(store)).rejects.toThrow('larger than 64 MiB')
+  await expect(select(2)(store)).rejects.toThrow('larger than 64 MiB. Use a lower LIMIT')
 })
 
 // test/budgets/cql.test.ts sends such requests in their full size to a real node.

@@ -35,8 +35,8 @@ export function checkedSize(values: readonly ResultValue[], otherBytes: number):
   const bytes = sizeOf(values)
   if (otherBytes + bytes <= RESULT_BYTES_MAX) return bytes
   throw invalid(
-    `The result is larger than ${RESULT_BYTES_MAX / 2 ** 20} MiB. Set a page size, use LIMIT, ` +
-      'or select fewer columns.',
+    `The result is larger than ${RESULT_BYTES_MAX / 2 ** 20} MiB. Use a lower LIMIT or fewer ` +
+      'columns. A page size helps too, but not for ANN OF, or for IN with ORDER BY.',
   )
 }
 
