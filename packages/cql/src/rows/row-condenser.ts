@@ -2,7 +2,10 @@ import { KeyMap, setCellSize } from '@cassiopeia/protocol'
 import { type CqlError, invalid, laterSchemaError } from '../common/errors'
 import { groupBy } from '../common/group-by'
 import type { Table } from '../schema'
+import { quoteName } from '../syntax'
+import { splitPartitionKey, toLiteral } from '../types'
 import { contentBytes, contentOfCell, writeContent } from './cell-value'
+import { readClustering } from './clustering'
 import {
   compareVersions,
   deletedUpTo,
@@ -13,7 +16,7 @@ import {
   type Version,
 } from './hides'
 import type { Entry } from './row'
-import { keyEndOf } from './row-key'
+import { KeyPart, keyEndOf, PARTITION_KEY_AT, TOKEN_END } from './row-key'
 
 /** The winners may take this many times the limit of a row. Each counts 64 bytes more. */
 const HELD_FACTOR = 4
@@ -54,9 +57,13 @@ export class RowCondenser {
   private isSecondPass = false
   private hasForgotten = false
 
-  /** @param covered The highest timestamp that deletes of ranges or of the CQL partition hide. */
+  /**
+   * @param prefix All keys of the row begin with it.
+   * @param covered The highest timestamp that deletes of ranges or of the CQL partition hide.
+   */
   constructor(
     private readonly table: Table,
+    private readonly prefix: Buffer,
     private readonly covered: bigint,
     private readonly nowSeconds: number,
     private readonly bytesMax: number,
@@ -168,9 +175,26 @@ export class RowCondenser {
   private tooLarge(): CqlError {
     return invalid(
       `A row has more than ${this.bytesMax} bytes, or too many elements, so it cannot be read. ` +
-        'Delete it, and store the elements of its collections as rows.',
+        'Delete it, and store the elements of its collections as rows. ' +
+        `It is ${nameOfRow(this.table, this.prefix)}.`,
     )
   }
+}
+
+/** A scan fails at a row that is too large, so only the error can tell its key. */
+function nameOfRow(table: Table, prefix: Buffer): string {
+  const partAt = PARTITION_KEY_AT + prefix.readUInt16BE(TOKEN_END)
+  const isStatic = prefix[partAt] === KeyPart.statics
+  const values = [
+    ...splitPartitionKey(prefix.subarray(PARTITION_KEY_AT, partAt), table.partitionKey.length),
+    ...(isStatic ? [] : readClustering(table, { bytes: prefix, at: partAt + 1 })),
+  ]
+  const columns = [...table.partitionKey, ...table.clustering]
+  const relations = values.map((value, at) => {
+    const { name, type } = columns[at]!
+    return `${quoteName(name)} = ${toLiteral(type, value)}`
+  })
+  return `the ${isStatic ? 'static row' : 'row'} with ${relations.join(' AND ')}`
 }
 
 /** An entry also replaces itself, so that the second pass restores its value. */

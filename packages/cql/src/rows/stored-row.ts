@@ -187,7 +187,7 @@ async function condense(
   const { limits, nowSeconds } = tally
   row.isPartial = true
   await cover?.(row)
-  const condenser = new RowCondenser(table, row.deleted, nowSeconds, limits.rowBytesMax)
+  const condenser = new RowCondenser(table, prefix, row.deleted, nowSeconds, limits.rowBytesMax)
   for (let rest = begun; ; await rest.read()) {
     for (const cell of row.cells.splice(0)) condenser.add(cell)
     source.replaceRow?.(prefix, [])
