@@ -77,6 +77,39 @@ test('indexes: most rows match: the query changes to a scan, and returns each ro
   })
 })
 
+test('indexes: a query wants one row of each partition: it does not change to a scan', () => {
+  const schema = [
+    'CREATE TABLE t (k int, c int, s int static, a int, PRIMARY KEY (k, c))',
+    ...['c', 's'].map((column) => `CREATE INDEX ON t (${column}) USING 'sai'`),
+  ]
+  return withTables({ nodes: 1, schema, tuning: { 'indexes.budget': 4 } }, async (world) => {
+    await world.run('UPDATE t SET s = 1, a = 1 WHERE k IN ? AND c IN (0, 1)', [numbers(100)])
+    const scans = jest.spyOn(RowStore.prototype, 'readTokens')
+    expect(await world.run('SELECT k FROM t WHERE c = 1')).toHaveLength(100)
+    expect(await world.run('SELECT DISTINCT k FROM t WHERE s = 1')).toHaveLength(100)
+    expect(scans.mock.calls.filter(([read]) => read.lowest < read.highest)).toHaveLength(0)
+  })
+})
+
+test('indexes: a row is too large: it fails only queries that need it, and they name it', () => {
+  const schema = [
+    'CREATE TABLE t (k int, c text, a int, m map<int, blob>, PRIMARY KEY (k, c))',
+    INDEXES[0]!,
+  ]
+  return withTables({ nodes: 1, schema, tuning: { 'indexes.budget': 4 } }, async (world) => {
+    await world.run("UPDATE t SET a = 1 WHERE k IN ? AND c = 'a'", [numbers(100)])
+    const { k } = (await world.run('SELECT k FROM t'))[80]!
+    const large = `k = ${k} AND c = 'b'`
+    for (const at of numbers(6)) {
+      await world.run(`UPDATE t SET m[?] = ? WHERE ${large}`, [at, Buffer.alloc(3 * MIB)])
+    }
+    expect(await world.run('SELECT k FROM t WHERE a = 1')).toHaveLength(100)
+    await world.run(`UPDATE t SET a = 1 WHERE ${large}`)
+    const { message } = await world.failure('SELECT k FROM t WHERE a = 1')
+    expect(message).toContain(`It is the row with ${large}.`)
+  })
+})
+
 test('indexes: large rows follow small ones: all come once, and memory stays bounded', () => {
   const table = TABLE.replace('b int', 'b blob')
   return withTables({ nodes: 1, schema: [table, INDEXES[0]!, VIEW] }, async (world, cluster) => {

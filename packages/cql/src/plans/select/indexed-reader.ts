@@ -1,4 +1,5 @@
 import { COLOCATED_TOKEN_AT } from '@cassiopeia/protocol'
+import { CqlError, CqlErrorCode } from '../../common/errors'
 import {
   BEHIND_PARTS,
   BEHIND_SUFFIX,
@@ -20,6 +21,7 @@ import {
 } from '../../rows'
 import { tokenOf } from '../../types'
 import type { Execution, IndexAccess, TableReader } from '../plan'
+import { ALL_ROWS } from '../where/clustering-ranges'
 import type { PreparedPredicate } from '../where/predicates'
 import {
   EMPTY_PAGE,
@@ -91,8 +93,10 @@ export class IndexedReader implements TableReader {
 
   readTokens(read: TokenRead): Promise<RowPage> {
     const to = textOfToken(read.highest) + BEHIND_SUFFIX
-    const scan = (rowsMax: number, lowest: bigint) =>
-      this.reader.readTokens({ ...read, lowest, rowsMax }, this.execution)
+    // A scan that returns a part of each partition takes the wide ones one after the other.
+    const isCapped = read.partitionRowsMax !== Infinity && read.table.clustering.length > 0
+    if (isCapped || read.ranges !== ALL_ROWS) this.trialReads = Infinity
+    const scan = (part: TokenRead) => this.reader.readTokens(part, this.execution)
     return this.page(read, textOfToken(read.lowest), to, scan, false)
   }
 
@@ -106,7 +110,8 @@ export class IndexedReader implements TableReader {
       if (page.next === undefined) return page
       this.isLarge = true
     }
-    const scan = (rowsMax: number) => reader.readPartition({ ...read, rowsMax }, execution)
+    const scan = ({ rowsMax, snapshot }: TokenRead) =>
+      reader.readPartition({ ...read, rowsMax, snapshot }, execution)
     const token = tokenOf(partitionKey)
     const rows = keyWithin(partitionPrefix(table, partitionKey), KeyPart.rows)
     const textOf = (values: readonly Buffer[]) =>
@@ -125,7 +130,7 @@ export class IndexedReader implements TableReader {
     read: TokenRead,
     lowest: string,
     to: string,
-    scan: (rowsMax: number, lowest: bigint) => Promise<RowPage>,
+    scan: (read: TokenRead) => Promise<RowPage>,
     isOnePartition: boolean,
   ): Promise<RowPage> {
     const { execution } = this
@@ -146,11 +151,19 @@ export class IndexedReader implements TableReader {
       const first = this.queue.at(-1)
       if (first !== undefined && (this.queue.length >= read.rowsMax || !this.isCut(first, to))) {
         // A token may have several partitions.
-        if (isOnePartition && isWholeToken(first)) return scan(read.rowsMax, read.lowest)
+        if (isOnePartition && isWholeToken(first)) return scan(read)
         if (this.allReads >= this.trialReads && this.queue.length >= this.indexes.firstBudget) {
           const rowsMax = Math.min(read.rowsMax, CANDIDATE_ROWS * this.queue.length)
           this.leftMax = this.queue.length - rowsMax / CANDIDATE_ROWS
-          return scan(rowsMax, tokenOfCandidate(first))
+          try {
+            return await scan({ ...read, rowsMax, lowest: tokenOfCandidate(first) })
+          } catch (error) {
+            if (!(error instanceof CqlError) || error.code !== CqlErrorCode.invalid) throw error
+            // A row is too large, but may be no candidate. The snapshot has dropped its cells.
+            this.trialReads = Infinity
+            this.leftMax = Infinity
+            return this.page({ ...read, snapshot: undefined }, lowest, to, scan, isOnePartition)
+          }
         }
         const page = await this.wave(read, to)
         if (page !== undefined) return page
@@ -161,7 +174,7 @@ export class IndexedReader implements TableReader {
       if (this.rowsToScan > 0 && this.queue.length === 0) {
         const rowsMax = Math.min(read.rowsMax, this.rowsToScan)
         this.rowsToScan -= rowsMax
-        return scan(rowsMax, tokenOfCandidate(this.frontier))
+        return scan({ ...read, rowsMax, lowest: tokenOfCandidate(this.frontier) })
       }
       await this.ask(read, to)
     }
