@@ -196,3 +196,13 @@ test('roles: CREATE KEYSPACE is refused: the advice is the smallest grant that a
     await world.run('GRANT CREATE ON ALL KEYSPACES TO app')
     await cluster.run(app.query(text))
   }))
+
+test('roles: a node was down during CREATE ROLE: its first login accepts the password', () =>
+  withTables({ node }, async (world, cluster) => {
+    const [late, admin] = [followerOf(cluster), world.newSession([0])]
+    cluster.kill(late)
+    await cluster.advance(10_000)
+    await cluster.run(admin.run(`CREATE USER app WITH PASSWORD '${APP.password}'`))
+    await cluster.run(cluster.restart(late))
+    expect((await world.connect(late, APP)).isClosed).toBe(false)
+  }))

@@ -462,7 +462,9 @@ export class AccessControl implements LoginOwner {
     name: string,
     digests: readonly Buffer[],
     origin: Origin,
+    isRepeat = false,
   ): Login | Promise<Login> {
+    const { access } = this.directory
     const isRoot = name === ROOT_USER
     const { salt, recall, accept } = isRoot
       ? compareSecret(digests, this.secretDigests)
@@ -475,7 +477,15 @@ export class AccessControl implements LoginOwner {
         : this.fail(name, 'password', origin, WRONG_PASSWORD, overload)
     const checked = this.guard.check({ name, origin, digests, salt, recall, accept, fail })
     if (!(checked instanceof Promise)) return this.admit(checked, origin)
-    return checked.then((principal) => this.admit(principal, origin))
+    return checked.then(
+      (principal) => this.admit(principal, origin),
+      (error: CassioError) => {
+        // A node that has just returned may learn of a new password while the refusal is delayed.
+        const isOutdated = error.code === 'CASSIO_UNAUTHORIZED' && access !== this.directory.access
+        if (!isOutdated || isRoot || isRepeat) throw error
+        return this.logInByPassword(name, digests, origin, true)
+      },
+    )
   }
 
   private admit(principal: Principal, origin: Origin): Login {
