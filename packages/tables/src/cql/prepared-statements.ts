@@ -51,6 +51,8 @@ const BATCH_TEXTS_MAX = 10_000
 /** The limits of the cache, which gets a 32nd of the node's memory. */
 const CACHE_BYTES_MIN = 16 * 1024 * 1024
 const CACHE_BYTES_MAX = 128 * 1024 * 1024
+/** The cache remembers the weights of this many evicted statements. */
+const EVICTED_MAX = 4_096
 /** The weight of one connection's statements with passwords. About a thousand fit. */
 const PRIVATE_BYTES_MAX = 8 * 1024 * 1024
 
@@ -151,6 +153,8 @@ export class KnownLayouts {
 
 export class PreparedStatements {
   private readonly byId: BoundedMap<PreparedStatement>
+  private readonly bytesMax: number
+  private readonly evictedBytes = new BoundedMap<number>({ entriesMax: EVICTED_MAX })
   /** Counts the statements that were added. */
   private added = 0
   /** By the first byte of the id: the last statement found since `keep`. It saves a string. */
@@ -158,8 +162,13 @@ export class PreparedStatements {
   private schema: Schema | undefined
 
   constructor(memoryBytes: number) {
-    const weightMax = Math.min(Math.max(memoryBytes / 32, CACHE_BYTES_MIN), CACHE_BYTES_MAX)
-    this.byId = new BoundedMap({ weightMax, weigh: ({ bytes }) => bytes, keepsOne: true })
+    this.bytesMax = Math.min(Math.max(memoryBytes / 32, CACHE_BYTES_MIN), CACHE_BYTES_MAX)
+    this.byId = new BoundedMap({
+      weightMax: this.bytesMax,
+      weigh: ({ bytes }) => bytes,
+      keepsOne: true,
+      onEvict: ({ id, bytes }) => this.evictedBytes.setNewest(id.toString('latin1'), bytes),
+    })
   }
 
   get size(): number {
@@ -210,7 +219,7 @@ export class PreparedStatements {
     const byText = new KeyMap<ClientStatement>()
     const tally = { tokens: 0 }
     return items.map(({ statement: given }) => {
-      if (typeof given !== 'string') return this.find(given)
+      if (typeof given !== 'string') return this.find(given, items)
       const statement = byText.get(given) ?? parse(given, tally)
       if (byText.set(given, statement).size <= BATCH_TEXTS_MAX) return statement
       throw invalid(
@@ -241,13 +250,16 @@ export class PreparedStatements {
     this.byId.setNewest(statement.id.toString('latin1'), statement)
   }
 
-  /** @throws CqlError `unprepared`. */
-  find(id: Buffer): PreparedStatement {
+  /**
+   * @param batch All items of the BATCH frame that has this id.
+   * @throws CqlError `unprepared`; `invalid` if the batch's statements never fit together.
+   */
+  find(id: Buffer, batch?: readonly Pick<BatchItem, 'statement'>[]): PreparedStatement {
     const last = id.length === ID_BYTES ? this.found[id[0]!] : undefined
     if (last !== undefined && haveSameBytes(last.id, id, 0, ID_BYTES)) return last
     const key = id.toString('latin1')
     const statement = this.byId.get(key)
-    if (statement === undefined) throw unprepared(id)
+    if (statement === undefined) throw (batch && this.refusalOf(batch)) ?? unprepared(id)
     // The order of eviction matters only while statements are added.
     if (statement.renewedAt !== this.added) {
       statement.renewedAt = this.added
@@ -255,6 +267,19 @@ export class PreparedStatements {
     }
     this.found[id[0]!] = statement
     return statement
+  }
+
+  /** After UNPREPARED, drivers would prepare statements that evict each other without end. */
+  private refusalOf(batch: readonly Pick<BatchItem, 'statement'>[]): CqlError | undefined {
+    const ids = batch.map(({ statement }) => statement).filter((id) => typeof id !== 'string')
+    const keys = new Set(ids.map((id) => id.toString('latin1', 0, ID_BYTES)))
+    let bytes = 0
+    for (const key of keys) bytes += this.byId.get(key)?.bytes ?? this.evictedBytes.get(key) ?? 0
+    if (keys.size === 1 || bytes <= this.bytesMax) return undefined
+    return invalid(
+      `Batch too large: its ${keys.size} different prepared statements do not fit in the node's ` +
+        'cache together. Use bind markers for their values, or split the batch.',
+    )
   }
 }
 

@@ -262,6 +262,20 @@ describe('CQL protocol', () => {
       expect(wrong.message).toMatch(/Invalid statement in batch/)
     }))
 
+  test('CQL: the prepared statements of a batch evict each other: the error ends the retries', () =>
+    withTables({ ...ONE_NODE, node: { totalMemoryBytes: 2 ** 29 } }, async (world, cluster) => {
+      const driver = await world.connect()
+      const items = [1, 2].map((k) => ({
+        text: `INSERT INTO t (k, v) VALUES (?, '${String(k).repeat(200_000)}')`,
+        values: [int(k)],
+      }))
+      const error = await failureOf(cluster.run(driver.batch('unlogged', items)))
+      expect(codeNameOf(error)).toBe('invalid')
+      expect(error.message).toMatch(/split the batch/)
+      for (const item of items) await cluster.run(driver.batch('unlogged', [item]))
+      expect(await world.run('SELECT k FROM t')).toHaveLength(2)
+    }))
+
   test('CQL: the schema changes under a prepared statement: drivers get the new layout', () =>
     withTables(ONE_NODE, async (world, cluster) => {
       const [driver, other] = [await world.connect(), await world.connect()]
