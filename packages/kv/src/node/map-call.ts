@@ -6,6 +6,7 @@ import {
   type MapParams,
   type MembersAnswer,
 } from '@cassiopeia/protocol'
+import { shareRuns } from '../base/common/share-runs'
 import type { MembersService } from '../cluster/members/members-service'
 import type { Membership } from '../cluster/topology/membership'
 import { localMap } from './compat/local-map'
@@ -23,9 +24,7 @@ export interface MapCallParts {
 
 /** Answers the call 'map', by which clients fetch the cluster map. The cluster must exist. */
 export class MapCall {
-  /** The one running request to the leader. Calls that arrive meanwhile share the `next` one. */
-  private asking: Promise<void> | undefined
-  private next: Promise<void> | undefined
+  private readonly catchUp = shareRuns(() => this.askLeader())
 
   constructor(private readonly parts: MapCallParts) {}
 
@@ -34,20 +33,6 @@ export class MapCall {
     if (params.wantsLatest === true) await this.catchUp()
     const { map, ownDatacenter } = this.parts.membership.view!
     return params.epoch === map.epoch ? null : mapForClient(map, ownDatacenter, params)
-  }
-
-  private catchUp(): Promise<void> {
-    if (this.asking === undefined) {
-      this.asking = this.askLeader().finally(() => {
-        this.asking = undefined
-      })
-      return this.asking
-    }
-    this.next ??= this.asking.then(() => {
-      this.next = undefined
-      return this.catchUp()
-    })
-    return this.next
   }
 
   /** Never fails: without a leader the node's own map is the best answer. */

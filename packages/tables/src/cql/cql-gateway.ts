@@ -1,6 +1,7 @@
 import type { Connection } from '@cassiopeia/env'
-import type { InboundConnection, NodeContext } from '@cassiopeia/kv'
+import { type InboundConnection, type NodeContext, shareRuns } from '@cassiopeia/kv'
 import type { CassioError } from '@cassiopeia/protocol'
+import { catchUp } from '../schema/schema-catch-up'
 import type { TablePart, TableService } from '../table-service'
 import { connectionErrorOf, stoppingError } from './client-errors'
 import { ClusterEvents } from './cluster-events'
@@ -37,6 +38,7 @@ export class CqlGateway implements SessionContext, TablePart {
   readonly system: Readonly<Record<HostKind, SystemRows>>
   readonly events: Readonly<Record<HostKind, ClusterEvents>>
   statements = 0
+  readonly catchUp: () => Promise<void> = shareRuns(() => catchUp(this.tables.parts))
   private readonly compression: CompressionBudget
 
   constructor(readonly tables: TableService) {

@@ -25,6 +25,8 @@ export interface StatementContext {
   readonly system: Readonly<Record<HostKind, SystemRows>>
   /** The statements that are not answered, also those of closed connections. */
   statements: number
+  /** Like `catchUp` of the schema, but any number of callers cost one request at a time. */
+  catchUp(): Promise<void>
 }
 
 export type StatementConnection = Pick<

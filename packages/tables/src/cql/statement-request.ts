@@ -63,7 +63,6 @@ import {
 } from '@cassiopeia/protocol'
 import { consistencyOf, plainLevelOf } from '../rows/levels'
 import type { ReadShare } from '../rows/read-budget'
-import { catchUp } from '../schema/schema-catch-up'
 import { checkUses } from '../schema/statement-grants'
 import { longReadError, NOT_BEGUN, overloaded } from './client-errors'
 import { runOther } from './other-statements'
@@ -327,11 +326,10 @@ export class StatementRequest implements Execution, Waiter {
     return this.doubtedSchema !== this.schema && this.context.node.nowMs() < this.deadlineMs
   }
 
+  /** The wait does not count as `ungated`, so faulty statements hold up no others. */
   private async attemptAfterCatchUp(): Promise<void> {
     this.doubtedSchema = this.schema
-    this.session.ungated += 1
-    await catchUp(this.context.tables.parts)
-    this.session.ungated -= 1
+    await this.context.catchUp()
     this.attempt()
   }
 

@@ -196,3 +196,16 @@ test.each(['', 'UNLOGGED'])(
     })
   },
 )
+
+test('tables, schema: many statements name a missing table: they hold up no other', () =>
+  withTables({ schema }, async (world, cluster) => {
+    const driver = await world.connect(0)
+    cluster.simulation.setLink({ latencyMinMs: 150, latencyMaxMs: 150 }, 'node-0', 'node-2')
+    const startMs = cluster.simulation.nowMs
+    const ask = () => driver.query('SELECT * FROM missing').catch(codeNameOf)
+    const errors = Promise.all(Array.from({ length: 100 }, ask))
+    await cluster.run(driver.query('SELECT * FROM t WHERE k = 1', [], { level: CqlLevel.ONE }))
+    expect(cluster.simulation.nowMs - startMs).toBeLessThan(100)
+    expect(await cluster.run(errors)).toEqual(Array(100).fill('invalid'))
+    expect(cluster.simulation.nowMs - startMs).toBeLessThan(400)
+  }))
