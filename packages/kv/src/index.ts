@@ -223,7 +223,7 @@ export { votersOf } from './cluster/topology/voters'
 // Connections, calls between nodes, and the native protocol.
 
 export { clientCertificateError } from './base/transport/certificate-trust'
-export { ClientAccount, type ClientBudget } from './base/transport/client-budget'
+export { ClientAccount } from './base/transport/client-budget'
 export type { Flusher } from './base/transport/flusher'
 export type { InboundConnection } from './base/transport/inbound-connection'
 export { INPUT_FREE_BYTES, type InputHolder, InputShare } from './base/transport/input-budget'

@@ -1,5 +1,5 @@
 import type { Connection, Timer, Timers } from '@cassiopeia/env'
-import { ClientAccount, type ClientBudget } from '@cassiopeia/kv'
+import { ClientAccount } from '@cassiopeia/kv'
 import { CassioError } from '@cassiopeia/protocol'
 
 /** A client counts as not reading if it has read nothing between two checks. */
@@ -46,7 +46,7 @@ export class RequestBacklog {
 
   constructor(
     private readonly owner: BacklogOwner,
-    private readonly budget: ClientBudget,
+    budget: ClientAccount['budget'],
     private readonly timers: Timers,
   ) {
     this.account = new ClientAccount(budget)
@@ -132,7 +132,7 @@ export class RequestBacklog {
     }
     const message =
       `the client reads no answers, and ${this.account.bytes} bytes of its requests wait; ` +
-      `split the pipeline, or raise the node's ${this.budget.option}`
+      `split the pipeline, or raise the node's ${this.account.budget.option}`
     owner.onBacklogRefused(new CassioError('CASSIO_INVALID', message))
   }
 }

@@ -31,7 +31,7 @@ export class ClientBudget {
 export class ClientAccount {
   bytes = 0
 
-  constructor(private readonly budget: ClientBudget) {}
+  constructor(readonly budget: ClientBudget) {}
 
   /** Whether `take` would succeed. */
   fits(bytes: number): boolean {
