@@ -9,6 +9,7 @@ import {
   parseType,
   quoteName,
   quoteString,
+  quoteTypeName,
   schemaFromStatements,
   TABLE_OPTION_NAMES,
   type TypeSyntax,
@@ -100,7 +101,7 @@ export class SchemaTranslator {
 
   /** Adds a user type that perhaps no table uses. */
   addType({ name }: FoundType): void {
-    if (!this.hasType(quoteName(name))) this.lack('types', `type ${name}`, 'is left out')
+    if (!this.hasType(quoteTypeName(name))) this.lack('types', `type ${name}`, 'is left out')
   }
 
   /** Views and some indexes need a feature level. `--accept` leaves those out, as in 0.5.0. */
@@ -126,7 +127,8 @@ export class SchemaTranslator {
       if (this.types.has(type)) return true
       if (!type.fields.every(([, field]) => this.hasType(field))) return false
       const fields = type.fields.map(([name, field]) => `${quoteName(name)} ${field}`).join(', ')
-      this.types.set(type, `CREATE TYPE IF NOT EXISTS ${this.nameOf(type.name)} (${fields})`)
+      const name = `${quoteName(this.keyspace)}.${quoteTypeName(type.name)}`
+      this.types.set(type, `CREATE TYPE IF NOT EXISTS ${name} (${fields})`)
       return true
     }
     try {

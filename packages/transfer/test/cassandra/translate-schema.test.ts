@@ -12,7 +12,10 @@ const SASI = new Map([
   ['target', 'v'],
   ['class_name', 'org.apache.cassandra.index.sasi.SASIIndex'],
 ])
-const TYPES = [{ name: 'odd', fields: [['v', "'x.Y'"]] as const }]
+const TYPES = [
+  { name: 'odd', fields: [['v', "'x.Y'"]] as const },
+  { name: 'date', fields: [['y', 'int']] as const },
+]
 
 test.each<[string, Partial<FoundTable>, string[], string | undefined]>([
   [
@@ -39,6 +42,7 @@ test.each<[string, Partial<FoundTable>, string[], string | undefined]>([
     ['indexes'],
     'v vector<float, 2>,',
   ],
+  ['a type named date', { columns: [KEY, column('d', 'frozen<"date">')] }, [], 'd frozen<"date">'],
   ['a custom key', { columns: [column('k', "'x.Y'", 'partition_key')] }, ['types'], undefined],
   ['a mask', { columns: [KEY, { ...column('v', 'text'), isMasked: true }] }, ['masks'], 'v text,'],
   ['SASI', { indexes: [{ name: 'i', isCustom: true, options: SASI }] }, ['indexes'], 'v text,'],
