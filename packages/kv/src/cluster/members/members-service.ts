@@ -6,6 +6,7 @@ import {
   type Timers,
   type Tuning,
   tuningOf,
+  within,
 } from '@cassiopeia/env'
 import {
   type AccessEdit,
@@ -372,7 +373,9 @@ export class MembersService {
       try {
         // The previous candidate may still pass its attempt on.
         const attempt = passed.isUnclear ? { ...call, isRepeat: true } : call
-        return await LEADER.remote(calls, peer)[method](attempt as never)
+        const asking = LEADER.remote(calls, peer)[method](attempt as never)
+        if (TIMELY.has(method) && REPEATABLE.has(method)) await this.awaitUnlessHung(asking, id)
+        return await asking
       } catch (error) {
         const { code } = error as CassioError
         // The leader may have proposed the change, although its answer is missing.
@@ -388,6 +391,17 @@ export class MembersService {
       }
     }
     throw this.withoutLeader(view, passed.isUnclear)
+  }
+
+  /** A leader that hangs keeps its connections open long after the voters have replaced it. */
+  private async awaitUnlessHung(asking: Promise<unknown>, id: string): Promise<void> {
+    const { membership, timers } = this.parts
+    const answered = asking.then(() => true)
+    while (!(await within(timers, RETRY_MS, answered))) {
+      const view = membership.view!
+      if (membership.changes.authority.leader === id || view.isLive(view.seatOf(id))) continue
+      throw new CassioError('CASSIO_CONNECTION', 'the voter is silent', { applied: 'unknown' })
+    }
   }
 
   private async answerAsLeader(
