@@ -28,8 +28,10 @@ import {
   type SchemaStatement,
   schemaOf,
 } from '@cassiopeia/cql'
-import type { Ports } from '@cassiopeia/env'
+import { type Ports, sleep } from '@cassiopeia/env'
 import {
+  areVotersSilent,
+  CONFIRM_MS,
   checkWritable,
   EditQueue,
   hasMap,
@@ -52,7 +54,7 @@ import {
   mayHaveApplied,
   type RestoreRun,
 } from '@cassiopeia/protocol'
-import type { SchemaEdit, StatementEdit } from './decide-edit'
+import { decideEdit, type SchemaEdit, type StatementEdit } from './decide-edit'
 import { type Decided, SchemaLeader } from './schema-leader'
 import { describeStatement } from './statement-grants'
 
@@ -62,6 +64,11 @@ import { describeStatement } from './statement-grants'
  * answer, and then cannot tell whether the schema has changed.
  */
 const LEADER_WAIT_MS = 8_000
+/** How long a statement that needs all members waits for stalled ones. */
+const STALL_WAIT_MS = 8_000
+const POLL_INTERVAL_MS = 100
+/** In less time a distant member could not answer, and would be named as missing. */
+const LAST_ROUND_MS = 500
 
 export interface SchemaServiceParts extends MapParts {
   readonly node: NodeContext
@@ -80,6 +87,9 @@ export class SchemaService {
   private readonly leader: SchemaLeader
   /** The epoch of the leader's latest answer, which this node's map may not have reached yet. */
   private answeredEpoch = 0
+  /** How many statements have joined `sending`, and how many had when that answer was asked for. */
+  private arrivals = 0
+  private answeredArrivals = 0
 
   constructor(private readonly parts: SchemaServiceParts) {
     this.leader = new SchemaLeader(parts)
@@ -163,22 +173,22 @@ export class SchemaService {
     checkWritable(node)
     membership.features.require(FeatureLevel.cqlTables, 'tables of CQL')
     if (edit.statement.kind.endsWith('View')) this.requireViews()
-    if (needsAll) await this.requireAllMembers(membership.epoch, 'replacing the rows of a table')
+    const untilMs = node.nowMs() + STALL_WAIT_MS
+    if (needsAll) {
+      await this.requireAllMembers(membership.epoch, untilMs, 'replacing the rows of a table')
+    }
     const dropped = this.rowsDroppedBy(edit)
-    const send = (sent: StatementEdit) =>
-      this.sending.run(() =>
-        this.send(sent, Math.min(caller.deadlineMs, node.nowMs() + LEADER_WAIT_MS)),
-      )
+    const send = (sent: StatementEdit) => this.sendInTurn(sent, caller.deadlineMs)
     let decided = await send(edit)
     // The loop ends at the caller's deadline, after which nothing is sent.
     while (decided.unconfirmedDrops !== undefined) {
-      await this.requireAllMembers(decided.epoch, 'adding a dropped column again')
+      await this.requireAllMembers(decided.epoch, untilMs, 'adding a dropped column again')
       decided = await send({ ...edit, confirmedDrops: decided.unconfirmedDrops })
     }
     const { epoch, event, refusal, warnings = [] } = decided
     const members = 'keyspace' in edit.statement ? this.parts.keyspaces.load() : undefined
     const [behind] = await Promise.all([
-      members?.membersWithout(epoch) ?? this.membersWithout(epoch),
+      members?.membersWithout(epoch) ?? this.membersWithout(epoch, needsAll ? untilMs : 0),
       setsDefaultTtl(edit) && refusal === undefined && node.ttlConfirmation.settleChange(epoch),
     ])
     if (refusal !== undefined) throw new CqlError(refusal.code, refusal.message, refusal.details)
@@ -204,6 +214,32 @@ export class SchemaService {
     this.parts.membership.features.require(FeatureLevel.indexes, 'materialized views')
   }
 
+  private sendInTurn(edit: StatementEdit, deadlineMs: number): Promise<Decided> {
+    this.arrivals += 1
+    const arrival = this.arrivals
+    return this.sending.run(
+      async () =>
+        this.answerIfIdle(edit, arrival) ??
+        this.send(edit, Math.min(deadlineMs, this.parts.node.nowMs() + LEADER_WAIT_MS)),
+    )
+  }
+
+  /**
+   * Many instances of a program send the same `IF NOT EXISTS` when they start, and a round trip for
+   * each could exceed their timeouts. An answer that was asked for after a statement arrived proves
+   * that its map is new enough for that statement too.
+   * @returns undefined if the leader must decide.
+   */
+  private answerIfIdle(edit: StatementEdit, arrival: number): Decided | undefined {
+    const { map } = this.parts.node.view
+    const { epoch } = map
+    const isProven = arrival <= this.answeredArrivals && epoch >= this.answeredEpoch
+    if (!isProven || !edit.statement.isOptional) return undefined
+    const attempt = { editId: this.parts.ports.random.bytes(EDIT_ID_BYTES), sinceEpoch: epoch }
+    const { change, request, answer } = decideEdit(map, edit, attempt)
+    return (change ?? request ?? answer.refusal) === undefined ? { ...answer, epoch } : undefined
+  }
+
   private async send(edit: SchemaEdit, deadlineMs: number, run?: RestoreRun): Promise<Decided> {
     const { node, membership, members, ports } = this.parts
     if (node.nowMs() >= deadlineMs) {
@@ -215,9 +251,11 @@ export class SchemaService {
       editId: ports.random.bytes(EDIT_ID_BYTES),
       sinceEpoch: Math.max(membership.epoch, this.answeredEpoch),
     }
+    const { arrivals } = this
     try {
       const decided = (await members.answer('schema-edit', call, '', deadlineMs)) as Decided
       this.answeredEpoch = decided.epoch
+      this.answeredArrivals = arrivals
       return decided
     } catch (error) {
       if (!(error instanceof CassioError) || !mayHaveApplied(error)) throw error
@@ -227,9 +265,9 @@ export class SchemaService {
   }
 
   /** Asks the members, since one that was just cut off still counts as live. */
-  private async requireAllMembers(epoch: number, what: string): Promise<void> {
+  private async requireAllMembers(epoch: number, untilMs: number, what: string): Promise<void> {
     const { map } = this.parts.node.view
-    const missing = await this.membersWithout(epoch)
+    const missing = await this.membersWithout(epoch, untilMs)
     if (missing.length === 0) return
     const required = map.members.length
     throw new CqlError(
@@ -253,13 +291,26 @@ export class SchemaService {
     return id === undefined ? undefined : rowsOfKeyspaces(view, [id])
   }
 
-  /** Waits for the live members to have the map. Returns the addresses of all that lack it. */
-  private async membersWithout(epoch: number): Promise<string[]> {
-    const { view } = this.parts.node
-    const answers = await Promise.all(
-      view.everyone.map((seat) => hasMap(this.parts, view, seat, epoch)),
-    )
-    return view.everyone.filter((_, at) => !answers[at]).map((seat) => view.addressOf(seat))
+  /**
+   * Waits for the live members to have the map. Returns the addresses of all that lack it.
+   * @param untilMs Until then they are asked again, if they or this node seem only to have stalled.
+   */
+  private async membersWithout(epoch: number, untilMs = 0): Promise<string[]> {
+    const { node } = this.parts
+    const { time, timers } = node.transport
+    for (let timeoutMs = CONFIRM_MS; ; ) {
+      const { view } = node
+      const answers = await Promise.all(
+        view.everyone.map((seat) => hasMap(this.parts, view, seat, epoch, timeoutMs)),
+      )
+      const seats = view.everyone.filter((_, at) => !answers[at])
+      const missing = seats.map((seat) => view.addressOf(seat))
+      timeoutMs = Math.min(CONFIRM_MS, untilMs - time.refresh() - POLL_INTERVAL_MS)
+      if (missing.length === 0 || timeoutMs < LAST_ROUND_MS || node.isStopping) return missing
+      const areConnected = seats.every((seat) => view.peers[seat]?.isUsable !== false)
+      if (!areConnected && !areVotersSilent(view, missing)) return missing
+      await sleep(timers, POLL_INTERVAL_MS)
+    }
   }
 
   /** A random UUID. */
