@@ -102,6 +102,9 @@ const SPACE_CHECK_MS = 10
 /** An EXECUTE within these limits takes microseconds to begin, unless its `Work` is large. */
 const SMALL_BYTES = 512
 const SMALL_TERMS = 64
+/** The refusals of a value that has a column or field which this node may not know yet. */
+const UNKNOWN_PART =
+  /unrecognized column|unknown field|from \d+ parts|extraneous bytes after tuple/i
 
 export class StatementRequest implements Execution, Waiter {
   readonly version: CqlVersion
@@ -672,6 +675,7 @@ function sumOfFactors(scheme: Scheme): number {
 
 /** Whether a statement has changed nothing, and may succeed with a newer schema. */
 function needsNewerMap(error: unknown): boolean {
+  if (error instanceof CqlError) return UNKNOWN_PART.test(error.message)
   return (
     error instanceof CassioError && error.code === 'CASSIO_STALE_MAP' && error.applied === 'none'
   )

@@ -177,6 +177,18 @@ test('tables, schema: a node has missed a table: DESCRIBE finds it', () =>
     expect(answer).toMatchObject({ rows: [expect.anything()] })
   }))
 
+test('tables, schema: a node has missed a field: it takes the bytes that a driver binds', () => {
+  const types = ['CREATE TYPE p (a int)', 'CREATE TABLE t (k int PRIMARY KEY, v frozen<p>)']
+  return withTables({ schema: types }, async (world, cluster) => {
+    const [admin, late] = [world.newSession([0]), await world.connect(followerOf(cluster))]
+    const alter = () => cluster.run(admin.run('ALTER TYPE p ADD b int'))
+    const value = Buffer.from('0000000400000001'.repeat(2), 'hex')
+    const write = () => late.query('UPDATE t SET v = ? WHERE k = 1', [value], QUORUM)
+    await whileBehind(cluster, alter, write)
+    expect(await world.run('SELECT v.b AS b FROM t', [], QUORUM)).toEqual([{ b: 1 }])
+  })
+})
+
 test.each(['', 'UNLOGGED'])(
   'tables, schema: TRUNCATE overtakes a %s batch of two tables: it is applied once',
   (kind) => {
