@@ -60,7 +60,7 @@ export class Session {
   /** The open mirrors (see `client.mirror`). They are closed with the session. */
   readonly mirrors = new Set<{ close(): Promise<void> }>()
 
-  constructor(private readonly settings: ClientSettings) {
+  constructor(readonly settings: ClientSettings) {
     hideFields(this)
     this.calls = new OpenCalls(() => this.ports, settings.timeoutMs)
     this.deletes = new ConcurrencyLimit(Math.ceil(settings.inFlightMax / 2))

@@ -37,8 +37,8 @@ const SCHEMA = /^(?:create|alter|drop|truncate)\b/i
 const SCHEMA_MS = 25_000
 /** Timestamps follow a clock that is set back by more than this. */
 const AHEAD_MICROS_MAX = 5_000_000
-/** The last timestamp of each client, in all its keyspaces. */
-const lastTimestamps = new WeakMap<Session, number>()
+/** The last timestamp of each clock. Its clients share it, since a millisecond fits many writes. */
+const lastTimestamps = new WeakMap<object, number>()
 
 type Fetch = (cursor: string | undefined, pageSize: number) => Promise<CqlPage>
 
@@ -152,9 +152,11 @@ export class ClientCql {
 
 function nextTimestamp(session: Session): number {
   const micros = Math.floor(session.ports.clock.wallMs() * 1_000)
-  const last = lastTimestamps.get(session) ?? 0
+  // All clients without ports of their own read the real clock.
+  const clock = session.settings.ports?.clock ?? ClientCql
+  const last = lastTimestamps.get(clock) ?? 0
   const next = last >= micros && last < micros + AHEAD_MICROS_MAX ? last + 1 : micros
-  lastTimestamps.set(session, next)
+  lastTimestamps.set(clock, next)
   return next
 }
 
