@@ -1,4 +1,4 @@
-import { PackedMap, pack, storableForm, unpack } from '@cassiopeia/protocol'
+import { PackedBinary, PackedMap, pack, storableForm, unpack } from '@cassiopeia/protocol'
 import type { CqlStatement } from './cql-types'
 
 /** The size of an answer bounds a row, so its elements need no limit. */
@@ -26,7 +26,8 @@ function withZerosAsText(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return Object.is(value, -0) ? '-0' : value
   if (Array.isArray(value) || value instanceof Set) return Array.from(value, withZerosAsText)
   if (value instanceof PackedMap) return new PackedMap(value.keysAndValues.map(withZerosAsText))
-  if (value.constructor?.name !== 'Object') return value
+  const isRecord = Object.prototype.toString.call(value) === '[object Object]'
+  if (!isRecord || value instanceof PackedBinary) return value
   return Object.fromEntries(Object.entries(value).map(([name, it]) => [name, withZerosAsText(it)]))
 }
 

@@ -155,6 +155,9 @@ export function deserialize(type: CqlType, value: Value): unknown {
     }
     case 'vector':
       return splitVector(type, value).map((element) => deserialize(type.element, element))
+    case 'duration':
+      // The text of zero is empty in Cassandra, and `serialize` takes no empty text from a user.
+      return nativeText(type, value) || '0s'
     default:
       return nativeText(type, value)
   }

@@ -1,4 +1,5 @@
 import { CassioError } from '@cassiopeia/protocol'
+import { insideOf } from '../../../../../test/inside'
 import { collect, failure } from '../../../../kv/test/node/support'
 import { ask } from '../../../../server/test/protocols/http/http-client'
 import {
@@ -9,6 +10,7 @@ import {
   SECRET,
 } from '../../../../server/test/protocols/http/users-support'
 import { SdkCalls } from '../../../src/cql/sdk-calls'
+import { followerOf } from '../cluster'
 import { INSERT, withSdk } from './support'
 
 const UUID = '50554d6e-29bb-11e5-b345-feff819cdc9f'
@@ -34,6 +36,8 @@ const VALUES: readonly (readonly [string, unknown, unknown?])[] = [
   ['date', new Date(0), '1970-01-01'],
   ['time', '08:00:00.000000001'],
   ['duration', '1h30m'],
+  ['duration', '0s'],
+  ['map<text, double>', { constructor: -0 }, new Map([['constructor', -0]])],
   ['set<int>', new Set([2, 1]), [1, 2]],
   ['map<int, frozen<list<double>>>', new Map([[1, [-0, 0.1]]])],
   ['tuple<int, text>', [1, null]],
@@ -187,6 +191,49 @@ test('client.cql: a request that replaces a list is repeated late: the list is n
       expect(rows).toEqual([{ v: [4, 3, 3, 2, 1] }])
     },
   ))
+
+test('client.cql: two clients of a program write within a millisecond: the later one wins', () =>
+  withSdk({}, async ({ cluster, client, connect }) => {
+    const other = await connect({})
+    const { clock } = cluster.clientPorts()
+    jest.spyOn(clock, 'wallMs').mockReturnValue(Math.floor(clock.wallMs()))
+    await cluster.run(client.cql.execute(INSERT, [1, 1, 'old']))
+    await cluster.run(other.cql.execute(INSERT, [1, 1, 'new']))
+    const { rows } = await cluster.run(client.cql.execute('SELECT v FROM t'))
+    expect(rows).toEqual([{ v: 'new' }])
+  }))
+
+test('client.cql: a node has missed a column and a field: it takes values that have them', () => {
+  const schema = ['CREATE TYPE u (a int)', 'CREATE TABLE t (k int PRIMARY KEY, u frozen<u>)']
+  return withSdk({ nodes: 3, schema }, async ({ cluster, client: { cql } }) => {
+    const { membership } = insideOf(cluster.node(followerOf(cluster))).tables.load().parts
+    const held = jest.spyOn(membership, 'onMap').mockReturnValue()
+    await cluster.run(cql.execute('ALTER TYPE u ADD b int'))
+    await cluster.run(cql.execute('ALTER TABLE t ADD w int'))
+    const writes = [
+      ['INSERT INTO t JSON ?', '{"k": 1, "w": 1}'],
+      ['UPDATE t SET u = from_json(?) WHERE k = 1 IF EXISTS', '{"b": 1}'],
+      ['UPDATE t SET u = ? WHERE k = 1', { b: 1 }],
+      ['UPDATE t SET u = ? WHERE k = 1', [1, 1]],
+    ] as const
+    // Each write is repeated, so that it reaches every node.
+    const answers = Promise.allSettled(
+      writes.flatMap(([text, value]) =>
+        Array.from({ length: 9 }, () => cql.execute(text, [value])),
+      ),
+    )
+    await cluster.advance(200)
+    const [map] = held.mock.lastCall!
+    held.mockRestore()
+    membership.onMap(map)
+    expect((await cluster.run(answers)).filter(({ status }) => status === 'rejected')).toEqual([])
+    const wrong = cql.execute('INSERT INTO t JSON ?', ['{"k": 1, "x": 1}'])
+    expect(await cluster.run(failure(wrong))).toMatchObject({
+      code: 'CASSIO_INVALID',
+      applied: 'none',
+    })
+  })
+})
 
 test('client.cql and POST /v1/cql: logins, grants and read-only nodes', () =>
   withSdk({ node: { secret: SECRET } }, async ({ cluster, client, connect }) => {
