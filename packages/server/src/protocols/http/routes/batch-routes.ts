@@ -3,6 +3,7 @@ import { type AtomicKeys, type FoundValue, READ_BYTES_MAX, tooManyBytes } from '
 import {
   CassioError,
   type ConsistencyCode,
+  type EncodedValue,
   encodeText,
   errorToWire,
   type CassioError as Failure,
@@ -38,7 +39,8 @@ interface Operation {
   /** The keyspace's internal prefix is added once all lines are parsed. */
   key: Buffer
   /** The new value, for 'set' and 'delete'. */
-  readonly next?: StoredValue | null
+  readonly next?: EncodedValue | null
+  readonly ttlMs?: number | undefined
 }
 
 /** `POST /v1/batch`: operations on many keys in one request. */
@@ -70,8 +72,8 @@ export function batchRoutes(services: HttpServices): readonly Route[] {
       const { atomic = false, consistency, timeout } = parameters
       const json = jsonForm(parameters.json)
       const lineOf = (result: object) => `${json.write(result)}\n`
-      const { body, deadlineMs } = await services.receive(exchange, BODY_BYTES_MAX, timeout)
-      const operations = parseOperations(body, node.wallMs(), json)
+      let { body, deadlineMs } = await services.receive(exchange, BODY_BYTES_MAX, timeout)
+      const operations = parseOperations(body, json)
       for (const each of operations) each.key = exchange.keyspace.wholeKey(each.key)
       if (exchange.span !== undefined) for (const { key } of operations) exchange.span.carry(key)
       const changes = operations.some((each) => each.do !== 'get')
@@ -94,22 +96,32 @@ export function batchRoutes(services: HttpServices): readonly Route[] {
         const results = await Promise.all(
           some.map((each) => runOne(exchange, each, level, deadlineMs, json).catch(failureOf)),
         )
-        return exchange.write(results.map(lineOf).join(''))
+        // The time that the client takes to read does not count towards the timeout.
+        const leftMs = deadlineMs - node.transport.time.refresh()
+        return exchange.write(results.map(lineOf).join('')).then(() => {
+          deadlineMs = node.transport.time.refresh() + leftMs
+        })
       }
       for (const some of inGroups(operations)) await runSome(some)
       exchange.end()
     },
   })
 
+  /** Call this when the line runs, so that its time to live does not pass while it waits. */
+  function toStore(next: EncodedValue | null, ttlMs: number | undefined): StoredValue | null {
+    return next && { ...next, expiryMs: expiryAfter(ttlMs, node.wallMs()) }
+  }
+
   async function runOne(
     exchange: Exchange,
-    { key, next }: Operation,
+    { key, next, ttlMs }: Operation,
     level: ConsistencyCode,
     deadlineMs: number,
     json: JsonForm,
   ): Promise<object> {
     if (next === undefined) return shown(await collections.read(key, level, deadlineMs), json)
-    const { stamp } = await keyService.write(key, next, level, deadlineMs, exchange.session)
+    const value = toStore(next, ttlMs)
+    const { stamp } = await keyService.write(key, value, level, deadlineMs, exchange.session)
     return { stamp: formatStamp(stamp, 0) }
   }
 
@@ -128,8 +140,10 @@ export function batchRoutes(services: HttpServices): readonly Route[] {
     const batchKeys = operations.map(({ key }) => key)
     const program = (keys: AtomicKeys): object[] => {
       let bytes = 0
-      return operations.map(({ key, next }) => {
-        if (next !== undefined) return keys.update(key, () => ({ next, reply: {} }))
+      return operations.map(({ key, next, ttlMs }) => {
+        if (next !== undefined) {
+          return keys.update(key, () => ({ next: toStore(next, ttlMs), reply: {} }))
+        }
         const stored = keys.find(key)
         const found = stored?.kind === HEADER_KIND ? collections.valueOf(stored) : stored
         bytes += found?.bytes.length ?? 0
@@ -213,7 +227,7 @@ function failureOf(error: Failure): object {
 }
 
 /** @throws CassioError CASSIO_INVALID with the number of the line. */
-function parseOperations(body: Buffer, wallMs: number, json: JsonForm): readonly Operation[] {
+function parseOperations(body: Buffer, json: JsonForm): readonly Operation[] {
   if (!isUtf8(body)) throw new CassioError('CASSIO_INVALID', 'the batch is not in UTF-8')
   const operations: Operation[] = []
   let number = 0
@@ -228,7 +242,7 @@ function parseOperations(body: Buffer, wallMs: number, json: JsonForm): readonly
     const line = body.toString('utf8', at, end).replace(/^\ufeff/, '')
     if (line.trim() === '') continue
     try {
-      operations.push(parseOperation(readJson(line), wallMs, json))
+      operations.push(parseOperation(readJson(line), json))
     } catch (error) {
       throw new CassioError('CASSIO_INVALID', `line ${number}: ${(error as Error).message}`)
     }
@@ -236,7 +250,7 @@ function parseOperations(body: Buffer, wallMs: number, json: JsonForm): readonly
   return operations
 }
 
-function parseOperation(line: unknown, wallMs: number, json: JsonForm): Operation {
+function parseOperation(line: unknown, json: JsonForm): Operation {
   if (typeof line !== 'object' || line === null || Array.isArray(line)) {
     throw new RangeError('a line must be one operation, such as {"do":"get","key":"a"}')
   }
@@ -260,6 +274,5 @@ function parseOperation(line: unknown, wallMs: number, json: JsonForm): Operatio
       : ttl === 'never'
         ? Number.POSITIVE_INFINITY
         : parseDuration(String(ttl))
-  const expiryMs = expiryAfter(ttlMs, wallMs)
-  return { do: what, key, next: { kind, bytes, expiryMs } }
+  return { do: what, key, next: { kind, bytes }, ttlMs }
 }
