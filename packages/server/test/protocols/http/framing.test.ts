@@ -53,3 +53,8 @@ describe('http: malformed requests', () => {
     })
   })
 })
+
+test('http: a query with a needless &: its empty parts are skipped', () =>
+  withCluster({ nodes: 1 }, async (cluster) => {
+    expect((await ask(cluster, 'POST', '/v1/counters/k?&by=2&&max=2&')).body).toContain('2}')
+  }))

@@ -47,7 +47,8 @@ export function parseParameters<P extends Parameters>(
     if (given.has(name)) throw new HttpProblem(400, `${name} is given twice`, {}, INVALID)
     given.set(name, value)
   }
-  for (const part of query === '' ? [] : query.split('&')) {
+  for (const part of query.split('&')) {
+    if (part === '') continue
     const [name, ...rest] = part.split('=')
     const value = decodePercent(rest.join('=').replaceAll('+', ' '))
     add(decodePercent(name!).toString('utf8'), value, name!)
