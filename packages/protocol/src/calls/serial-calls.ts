@@ -43,7 +43,12 @@ export type SerialCommand =
    * Like 'increment', with bounds or an expiry. Older nodes would ignore those fields, so this is a
    * separate command, which they refuse with `MALFORMED_COMMAND`.
    */
-  | ({ readonly do: 'count'; readonly ttlMs?: number | undefined } & CounterTerms)
+  | ({
+      readonly do: 'count'
+      readonly ttlMs?: number | undefined
+      /** Nodes of earlier releases ignore it. */
+      readonly when?: SerialCondition
+    } & CounterTerms)
   /**
    * Edits the queue of a lock's holders and waiters, which is called its line. `edit` is a
    * `LineEdit`, encoded like a value. Nodes of earlier releases refuse it with `MALFORMED_COMMAND`.

@@ -57,17 +57,21 @@ export class ItemCommands {
    * Runs commands that `check` has accepted, as one transaction. If one fails, none takes effect.
    * @param accept Converts a reply before the commit, and may throw to undo the transaction. It is
    *   called again when the transaction is repeated.
+   * @param check Is told first whether the key has a value, and may throw too.
    */
   async transact<Result>(
     commands: readonly ItemCommand[],
     accept: (reply: ItemReply, index: number) => Result,
     options: { readonly level: ConsistencyCode; readonly deadlineMs: number },
+    check?: (isThere: boolean) => void,
   ): Promise<Result[]> {
     const { key, gateway } = this
     try {
       const operations = commands.map((command) => this.operationOf(command))
-      const program = (keys: AtomicKeys) =>
-        operations.map((operation, i) => accept(itemReplyOf(keys.update(key, operation)), i))
+      const program = (keys: AtomicKeys) => {
+        check?.(keys.find(key) !== undefined)
+        return operations.map((operation, i) => accept(itemReplyOf(keys.update(key, operation)), i))
+      }
       return await gateway.keyService.transact(program, [key], options)
     } catch (error) {
       rethrow(error)

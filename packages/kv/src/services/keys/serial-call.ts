@@ -239,7 +239,7 @@ function isCommand(command: Record<string, unknown> | undefined): boolean {
       const { by, kind, min, max, ttlMs, expiryMs } = command
       const areBounds = [min, max].every((bound) => bound === undefined || isInteger(bound))
       const areTimes = isTtl(ttlMs) && (expiryMs === undefined || isTime(expiryMs))
-      return isInteger(by) && isKind(kind) && areBounds && areTimes
+      return isInteger(by) && isKind(kind) && areBounds && areTimes && isCondition(command.when)
     }
     default:
       return false

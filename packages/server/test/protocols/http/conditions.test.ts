@@ -40,6 +40,21 @@ describe('http: conditions', () => {
     })
   })
 
+  test.each([
+    ['counters', ''],
+    ['items', '{"commands":[{"run":["RPUSH","a"]}]}'],
+  ])('http: %s: a request for an existing key, or a new one, changes no other', (path, body) =>
+    withCluster(three, async (cluster) => {
+      const statuses: number[] = []
+      for (const header of ['If-Match', 'If-None-Match', 'If-None-Match', 'If-Match']) {
+        const headers = { [header]: '*' }
+        statuses.push((await ask(cluster, 'POST', `/v1/${path}/k`, { headers, body })).status)
+      }
+      expect(statuses).toEqual([412, 200, 412, 200])
+      expect((await ask(cluster, 'POST', `/v1/${path}/k`, { body })).body).toContain('3')
+    }),
+  )
+
   test('http: a condition on a resource without an ETag: nothing is done', async () => {
     await withCluster(three, async (cluster) => {
       const headers = { 'If-Match': '"x"' }

@@ -46,8 +46,10 @@ export function perform(command: KeyCommand, keyState: KeyState, stamp: StampTex
     }
     case 'fence':
       return { result: { applied: true }, fence: command.fence }
-    case 'increment':
     case 'count':
+      if (!holds(command.when, keyState)) return { result: found(keyState, false) }
+      return count(command, keyState)
+    case 'increment':
       return count(command, keyState)
   }
 }

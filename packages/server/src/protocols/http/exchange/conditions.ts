@@ -1,3 +1,4 @@
+import type { HttpRequest } from '@cassiopeia/env'
 import { parseStamp, type SerialCondition, stampText } from '@cassiopeia/protocol'
 import { INVALID } from './parameters'
 import { HttpProblem } from './problem'
@@ -85,6 +86,21 @@ export function conditionOf(
   const isWeak = etags.some((each) => each.startsWith('W/'))
   const message = isWeak ? 'a weak ETag does not identify a version' : 'the key never had this ETag'
   throw new HttpProblem(412, message, {}, isWeak ? { advice: WEAK } : {})
+}
+
+/**
+ * Parses the condition of a change to a key whose path has no ETag, so that only `*` has a meaning.
+ * @returns whether the key must have a value; undefined if it does not matter.
+ * @throws HttpProblem 400.
+ */
+export function wantedPresence(headers: HttpRequest['headers']): boolean | undefined {
+  const star = (header: string | undefined) => (header?.trim() === '*' ? '*' : undefined)
+  return conditionOf(star(headers['if-match']), star(headers['if-none-match']))?.isThere
+}
+
+/** @throws HttpProblem 412 if the key does not meet the result of `wantedPresence`. */
+export function checkPresence(wanted: boolean | undefined, isThere: boolean): void {
+  if (wanted === !isThere) throw new HttpProblem(412, `the key has ${isThere ? 'a' : 'no'} value`)
 }
 
 /** Returns an empty list if the ETag is not a version of a key. */

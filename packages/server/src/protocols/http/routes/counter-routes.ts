@@ -1,4 +1,5 @@
 import { ValueKind } from '@cassiopeia/protocol'
+import { checkPresence, wantedPresence } from '../exchange/conditions'
 import { HttpProblem } from '../exchange/problem'
 import { type Route, route } from '../exchange/route'
 import { type HttpServices, KEYSPACE, keyIn, TIMEOUT } from '../exchange/services'
@@ -39,8 +40,10 @@ export function counterRoutes(services: HttpServices): readonly Route[] {
         },
       },
       409: { doc: 'The sum would not be between min and max. Nothing was changed.' },
+      412: { doc: 'If-Match: * or If-None-Match: * is not met. Nothing was changed.' },
     },
     async run(exchange, { by = 1, min, max, ttl, timeout }) {
+      const isThere = wantedPresence(exchange.request.headers)
       const command = {
         do: 'count',
         by: String(by),
@@ -48,9 +51,10 @@ export function counterRoutes(services: HttpServices): readonly Route[] {
         min: min?.toFixed(),
         max: max?.toFixed(),
         ttlMs: ttl,
+        ...(isThere !== undefined && { when: { isThere } }),
       } as const
       const deadlineMs = services.deadlineMs(timeout)
-      const { number } = await node.keyService.perform(
+      const { number, found } = await node.keyService.perform(
         keyIn(exchange),
         command,
         deadlineMs,
@@ -58,6 +62,7 @@ export function counterRoutes(services: HttpServices): readonly Route[] {
         exchange.session,
       )
       if (number === undefined) {
+        checkPresence(isThere, found !== undefined)
         throw new HttpProblem(409, 'the sum would not be between min and max')
       }
       // The sum is written as text, because it may have more digits than a JavaScript number.

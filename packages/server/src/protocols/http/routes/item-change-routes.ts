@@ -7,6 +7,7 @@ import {
   type RespGateway,
 } from '@cassiopeia/redis'
 import { BODY_BYTES_MAX } from '../exchange/body-budget'
+import { checkPresence, wantedPresence } from '../exchange/conditions'
 import { parseObject } from '../exchange/json-body'
 import { jsonForm } from '../exchange/json-forms'
 import { HttpProblem } from '../exchange/problem'
@@ -39,15 +40,18 @@ export function itemChangeRoutes(services: HttpServices, redis: RespGateway): re
       200: { doc: 'The reply of each command.', content: { 'application/json': REPLIES } },
       400: { doc: 'A command has failed, for example on another type. Nothing was changed.' },
       409: { doc: 'A reply is not the expected one. Nothing was changed.' },
+      412: { doc: 'If-Match: * or If-None-Match: * is not met. Nothing was changed.' },
     },
     async run(exchange, { timeout }) {
       const key = keyIn(exchange)
+      const wanted = wantedPresence(exchange.request.headers)
       const { body, deadlineMs } = await services.receive(exchange, BODY_BYTES_MAX, timeout)
       const steps = parseSteps(body)
       const commands = new ItemCommands(redis, key)
       exchange.guard('read', () => {
         const { login, keyspace, what } = exchange
-        if (steps.some(({ expected }) => expected !== undefined)) login.checkKey('read', what, key)
+        const reads = wanted !== undefined || steps.some(({ expected }) => expected !== undefined)
+        if (reads) login.checkKey('read', what, key)
         commands.check(steps, login, keyspace)
       })
       const accept = (reply: ItemReply, index: number): unknown => {
@@ -59,7 +63,9 @@ export function itemChangeRoutes(services: HttpServices, redis: RespGateway): re
         throw new HttpProblem(409, message, {}, { command: index })
       }
       const { level } = exchange.keyspace
-      const replies = await commands.transact(steps, accept, { level, deadlineMs })
+      const check =
+        wanted === undefined ? undefined : (isThere: boolean) => checkPresence(wanted, isThere)
+      const replies = await commands.transact(steps, accept, { level, deadlineMs }, check)
       exchange.sendJson(200, { replies })
     },
   })
