@@ -30,6 +30,9 @@ const RESERVED_CHUNKS = 64
 const STALE_MS = DAY_MS / 2
 const NOTHING = Buffer.alloc(0)
 
+/** The stored part of an upload is gone, or differs from the bytes that it should have. */
+export class StoredPartDiffers extends CassioError {}
+
 interface Failure {
   readonly error: unknown
 }
@@ -337,7 +340,7 @@ export class FileWriter {
     if (this.known === undefined || this.sum === undefined) return
     if (isSameChain(this.known, this.chain.state)) return
     const message = 'this is not the file that was partly uploaded before'
-    throw new CassioError('CASSIO_REFUSED', message, { advice: 'Begin a new upload.' })
+    throw new StoredPartDiffers('CASSIO_REFUSED', message, { advice: 'Begin a new upload.' })
   }
 
   /** Finishes a `behind` upload by reading its stored bytes back, to hash the whole file. */
@@ -365,7 +368,7 @@ async function readStored(store: FileStore, key: Buffer, length: number): Promis
 }
 
 function damaged(): CassioError {
-  return new CassioError('CASSIO_CORRUPT', 'the part that was uploaded before is gone', {
+  return new StoredPartDiffers('CASSIO_CORRUPT', 'the part that was uploaded before is gone', {
     advice: 'Begin a new upload.',
   })
 }

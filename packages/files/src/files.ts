@@ -15,7 +15,7 @@ import {
 } from './file-keys'
 import { FileReader } from './file-reader'
 import type { FileStore, RecordChange } from './file-store'
-import { FileWriter, tooLarge } from './file-writer'
+import { FileWriter, StoredPartDiffers, tooLarge } from './file-writer'
 import { chunkBytesFor, fileBytesMax } from './layout'
 import {
   decodeFile,
@@ -26,7 +26,7 @@ import {
   type UploadRecord,
 } from './records'
 import { areReplicasFull, withRetries } from './retries'
-import { DAY_MS, Uploads, type UploadTerms } from './uploads'
+import { CLIENT_GRACE_MS, DAY_MS, Uploads, type UploadTerms } from './uploads'
 
 export interface FoundFile {
   readonly sha256: Buffer
@@ -39,8 +39,6 @@ export interface SweepResult {
   readonly removed: number
 }
 
-/** `Files.sweep` gives a client this long to finish removing or committing its upload. */
-const CLIENT_GRACE_MS = 600_000
 /** Limits the upload ids that `resumeOrBegin` tries. Each id in use costs three store calls. */
 const DERIVED_IDS_MAX = 1_024
 
@@ -120,7 +118,7 @@ export class Files {
     for (let count = 0; count < DERIVED_IDS_MAX; count += 1) {
       // Look for chunks first, and then for the upload's record. In the other order, the chunks of
       // an upload that begins between the two reads would be mistaken for those of a finished file.
-      const isTaken = await withRetries(this.store, () => this.hasContent(id))
+      const isTaken = await withRetries(this.store, () => this.isInUse(id))
       const resumed = await this.resume(id, 'start')
       if (resumed !== undefined) return resumed
       if (!isTaken) return this.writer(terms, id)
@@ -131,12 +129,13 @@ export class Files {
   }
 
   /**
-   * Whether a file's content is stored under this upload id. The content may have been moved to an
-   * S3 bucket, so the record of such a copy is checked first. Reading a chunk may need the bucket,
-   * and uploads must work while the bucket is down.
+   * Whether this upload id has a record, as during a removal, or holds a file's content. The content
+   * may have been moved to an S3 bucket, so the record of such a copy is checked before the chunk.
+   * Reading a chunk may need the bucket, and uploads must work while the bucket is down.
    */
-  private async hasContent(id: Buffer): Promise<boolean> {
+  private async isInUse(id: Buffer): Promise<boolean> {
     const { store } = this
+    if ((await store.read(uploadKey(id), 'most')) !== undefined) return true
     const copy = await store.read(copyKey(id), 'most')
     const file = copy && (await this.find({ hash: 'sha256', digest: decodeCopy(copy).sha256 }))
     if (file?.record.upload.equals(id)) return true
@@ -283,19 +282,28 @@ export class Files {
   /** @returns whether the upload was removed. */
   private async sweepOne(id: Buffer, value: Buffer, nowMs: number): Promise<boolean> {
     const record = decodeUpload(value)
-    if (!isAbandoned(record, nowMs)) {
-      if (isCommitOverdue(record, nowMs)) await this.finish(id)
-      return false
-    }
+    if (isCommitOverdue(record, nowMs)) return this.finishOrDrop(id)
+    if (!isAbandoned(record, nowMs)) return false
     if (record.isDropped) await this.uploads.remove(id, record)
     else await this.uploads.drop(id, { activeMs: record.activeMs })
     return true
   }
 
-  /** Completes an upload that has all its bytes, but whose client or node did not finish it. */
-  private async finish(id: Buffer): Promise<void> {
-    const writer = await this.resume(id, 'end')
-    if (writer instanceof FileWriter) await writer.finish()
+  /**
+   * Completes an upload that has all its bytes, but whose client or node did not finish it.
+   * @returns whether the upload was removed instead, because its stored bytes are damaged.
+   */
+  private async finishOrDrop(id: Buffer): Promise<boolean> {
+    const { store, uploads } = this
+    const record = await uploads.take(id, store.randomBytes(ID_BYTES))
+    if (record === undefined || record.file.length > 0) return false
+    try {
+      await (await FileWriter.behind(store, uploads, id, record)).finish()
+      return false
+    } catch (error) {
+      if (error instanceof StoredPartDiffers) return uploads.drop(id, { writer: record.writer })
+      throw error
+    }
   }
 }
 
@@ -313,8 +321,9 @@ function isAbandoned({ activeMs, isDropped, file }: UploadRecord, nowMs: number)
 }
 
 /** Whether an upload has all its bytes, but its client has not committed it in time. */
-function isCommitOverdue({ activeMs, offset, size, file }: UploadRecord, nowMs: number): boolean {
-  return file.length === 0 && offset === size && nowMs - activeMs > CLIENT_GRACE_MS
+function isCommitOverdue(record: UploadRecord, nowMs: number): boolean {
+  const { activeMs, offset, size, file, isDropped } = record
+  return !isDropped && file.length === 0 && offset === size && nowMs - activeMs > CLIENT_GRACE_MS
 }
 
 /** @throws CassioError CASSIO_INVALID for a media type or a name that no file can have. */

@@ -11,6 +11,11 @@ const CONCURRENT_REMOVALS = 16
 export const DAY_MS = 86_400_000
 /** How often to rewrite `HAS_UPLOADS_KEY`, a marker that makes old nodes clean up uploads. */
 const ANNOUNCE_EVERY_MS = 3_600_000
+/** `Files.sweep` gives a client this long to finish removing or committing its upload. */
+export const CLIENT_GRACE_MS = 600_000
+
+/** Deletes one key. */
+type Remove = (key: Buffer) => Promise<void>
 
 /**
  * Each writer of an upload has this many keys for the *tail*: the bytes after the last full chunk.
@@ -178,49 +183,98 @@ export class Uploads {
   /**
    * Deletes a dropped upload's data, then its record. If the upload has become a file, the record
    * is kept for a day instead.
+   *
+   * A sweep may complete a slow removal, and a new upload may then use the same id. So a removal
+   * that is late checks the record before it deletes, and ends if the record has changed.
    */
   async remove(id: Buffer, record: UploadRecord): Promise<void> {
-    await this.removePieces(id, record)
     const { store } = this
     const key = uploadKey(id)
-    if (record.file.length === 0) await withRetries(store, () => store.remove(key))
-    else await withRetries(store, () => store.change([key], () => keepForADay(key, record, store)))
+    let isOvertaken = false
+    let checking: Promise<void> | undefined
+    // This is a transaction, because a majority read can fail while one replica's disk is full.
+    const check = async () => {
+      const decide = ([found]: readonly (Buffer | undefined)[]) => ({
+        changes: [],
+        result: isSameRemoval(found, record),
+      })
+      if (await store.change([key], decide)) return
+      isOvertaken = true
+      throw new Error('another caller has completed this removal')
+    }
+    try {
+      await this.removePieces(id, record, async (piece) => {
+        if (store.wallMs() - record.activeMs > CLIENT_GRACE_MS / 2) {
+          checking ??= check().finally(() => {
+            checking = undefined
+          })
+          await checking
+        }
+        await store.remove(piece)
+      })
+    } catch (error) {
+      if (isOvertaken) return
+      throw error
+    }
+    await withRetries(store, () =>
+      store.change([key], ([found]) => {
+        if (!isSameRemoval(found, record)) return { changes: [], result: undefined }
+        if (record.file.length > 0) return keepForADay(key, record, store)
+        return { changes: [{ key, value: null }], result: undefined }
+      }),
+    )
   }
 
   /** Removes the upload's tails, hash lists and chunks, but not its record. */
-  async removePieces(id: Buffer, { reserved, chunkBytes, turn }: UploadRecord): Promise<void> {
-    if (turn >= 0) await this.removeTails(id, 0, turn + TAILS_PER_TURN)
-    await this.removeLists(id, reserved, chunkBytes)
-    await this.removeChunks(id, 0, reserved)
+  async removePieces(
+    id: Buffer,
+    { reserved, chunkBytes, turn }: UploadRecord,
+    remove?: Remove,
+  ): Promise<void> {
+    if (turn >= 0) await this.removeTails(id, 0, turn + TAILS_PER_TURN, remove)
+    await this.removeLists(id, reserved, chunkBytes, remove)
+    await this.removeChunks(id, 0, reserved, remove)
   }
 
-  removeTails(id: Buffer, from: number, to: number): Promise<void> {
-    return this.removeAll(Array.from({ length: to - from }, (_, i) => tailKey(id, from + i)))
+  removeTails(id: Buffer, from: number, to: number, remove?: Remove): Promise<void> {
+    return this.removeAll(
+      Array.from({ length: to - from }, (_, i) => tailKey(id, from + i)),
+      remove,
+    )
   }
 
   /** @param chunks The number of chunks whose hashes the lists hold. */
-  removeLists(id: Buffer, chunks: number, chunkBytes: number): Promise<void> {
+  removeLists(id: Buffer, chunks: number, chunkBytes: number, remove?: Remove): Promise<void> {
     // A file of up to `DIRECT_MAX` chunks has no hash lists.
     const count = chunks > DIRECT_MAX ? Math.ceil(chunks / hashesPerList(chunkBytes)) : 0
-    return this.removeAll(Array.from({ length: count }, (_, i) => listKey(id, i)))
+    return this.removeAll(
+      Array.from({ length: count }, (_, i) => listKey(id, i)),
+      remove,
+    )
   }
 
-  async removeChunks(id: Buffer, from: number, to: number): Promise<void> {
+  async removeChunks(id: Buffer, from: number, to: number, remove?: Remove): Promise<void> {
     for (let number = from; number < to; number += CONCURRENT_REMOVALS) {
       const count = Math.min(CONCURRENT_REMOVALS, to - number)
-      await this.removeAll(Array.from({ length: count }, (_, i) => chunkKey(id, number + i)))
+      await this.removeAll(
+        Array.from({ length: count }, (_, i) => chunkKey(id, number + i)),
+        remove,
+      )
     }
   }
 
   /** @throws the first failure, after all removals have ended. */
-  async removeAll(keys: readonly Buffer[]): Promise<void> {
+  async removeAll(
+    keys: readonly Buffer[],
+    remove: Remove = (key) => this.store.remove(key),
+  ): Promise<void> {
     const { store } = this
     const removals = new WritePipeline(CONCURRENT_REMOVALS)
     for (const key of keys) {
       await removals.add(() =>
         withRetries(
           store,
-          () => store.remove(key),
+          () => remove(key),
           () => !removals.hasFailed,
         ),
       )
@@ -240,6 +294,13 @@ export class Uploads {
     await withRetries(this.store, () => this.store.write(HAS_UPLOADS_KEY, value))
     this.announcedMs = nowMs
   }
+}
+
+/** Whether the stored record still asks for the removal that `record` describes. */
+function isSameRemoval(found: Buffer | undefined, record: UploadRecord): boolean {
+  if (found === undefined) return false
+  const { isDropped, activeMs, reserved } = decodeUpload(found)
+  return isDropped && activeMs === record.activeMs && reserved === record.reserved
 }
 
 type DropTerms = Partial<Pick<UploadRecord, 'activeMs' | 'writer'>>
