@@ -200,6 +200,22 @@ describe('http: files', () => {
     })
   })
 
+  test('http files: a small node is asked for forty thumbnails at once: all are sent', async () => {
+    await withCluster(
+      { ...three, node: { totalMemoryBytes: 512 * 1024 * 1024 } },
+      async (cluster) => {
+        const stored = await ask(cluster, 'POST', '/v1/files', { body: content(10_000) })
+        const address = cluster.contactPoints[0]!
+        const wires: WireClient[] = []
+        while (wires.length < 40) wires.push(await WireClient.dial(cluster.simulation, address))
+        const head = `GET ${stored.headers.location} HTTP/1.1\r\nHost: ${address}\r\nConnection: close\r\n\r\n`
+        for (const wire of wires) wire.write(Buffer.from(head))
+        for (const wire of wires) await wire.untilClosed(30_000)
+        expect(wires.map(({ text }) => text.slice(9, 12))).toEqual(wires.map(() => '200'))
+      },
+    )
+  })
+
   test('http files: HEAD with a range: describes the whole file', async () => {
     await withCluster(one, async (cluster) => {
       const stored = await ask(cluster, 'POST', '/v1/files', { body: 'a file' })
@@ -215,6 +231,8 @@ describe('http: files', () => {
     ['image/svg+xml', 'attachment'],
     ['application/xhtml+xml', 'attachment'],
     ['image/x+xml', 'attachment'],
+    ['image/png; a=b, text/html', 'attachment'],
+    ['video/webm;codecs=vp8,opus', 'inline'],
     ['text/plain; charset=utf-8', 'inline'],
     ['video/mp4', 'inline'],
   ])('http files: %s: %s', async (type, shown) => {

@@ -8,9 +8,10 @@ import { type Headers, HttpProblem } from '../exchange/problem'
 const BYTES = 'application/octet-stream'
 /**
  * The types that browsers display without running scripts. Other types are downloaded, including
- * everything based on XML, which can be a page with scripts.
+ * everything based on XML, which can be a page with scripts. A list of types is downloaded too,
+ * because browsers follow its last entry.
  */
-const SHOWN = /^(?!.*xml)(image\/(?!svg)|audio\/|video\/|text\/plain\b|application\/pdf\b)/i
+const SHOWN = /^(?!.*(xml|,.*\/))(image\/(?!svg)|audio\/|video\/|text\/plain\b|application\/pdf\b)/i
 
 /**
  * The Content-Security-Policy for files that browsers display. A browser wraps such a file in a

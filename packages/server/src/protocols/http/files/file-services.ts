@@ -9,6 +9,11 @@ const TRANSFER_BYTES = Object.freeze({ uploads: 2.5 * 1024 * 1024, downloads: 2 
 /** A download from an S3 bucket reads eight chunks ahead, so it counts as this many downloads. */
 const BUCKET_DOWNLOAD_WEIGHT = 3
 
+/** A small file counts as a part of a download: one of 32 for each 32 KiB, which are held twice. */
+function weightOf(size: number): number {
+  return Math.min(1, (Math.floor(size / (32 * 1024)) + 1) / 32)
+}
+
 /** Limits concurrent uploads and downloads by the memory that they need. */
 export class FileServices {
   readonly files: Files
@@ -38,7 +43,8 @@ export class FileServices {
     const hasMemory = this.busy.downloads + BUCKET_DOWNLOAD_WEIGHT <= this.maxOf('downloads') / 2
     const inBucket = file.record.inBucket === true && hasMemory
     const read = () => run({ ...file, record: { ...file.record, inBucket } })
-    return this.counted('downloads', inBucket ? BUCKET_DOWNLOAD_WEIGHT : 1, read)
+    const weight = inBucket ? BUCKET_DOWNLOAD_WEIGHT : weightOf(file.record.size)
+    return this.counted('downloads', weight, read)
   }
 
   private maxOf(what: keyof FileServices['busy']): number {
