@@ -2,7 +2,14 @@ import { CassioError } from '@cassiopeia/protocol'
 import { aliasKey, fileKey, uploadKey } from './file-keys'
 import type { FileStore, RecordChange } from './file-store'
 import { chunksOf } from './layout'
-import { decodeFile, encodeFile, encodeUpload, type FileRecord, type UploadRecord } from './records'
+import {
+  decodeFile,
+  decodeUpload,
+  encodeFile,
+  encodeUpload,
+  type FileRecord,
+  type UploadRecord,
+} from './records'
 import { withRetries } from './retries'
 import { droppedRecord, keepForADay, ownedBy } from './uploads'
 
@@ -58,7 +65,10 @@ export function commitFile(store: FileStore, given: Commit): Promise<StoredFile>
         removals.push(removal)
       }
       if (hasChunks) {
-        const owned = ownedBy(writer, uploaded)
+        const known = uploaded && decodeUpload(uploaded)
+        // The record names no writer once a later upload of the file has replaced the chunks.
+        const isReplaced = known?.writer.length === 0 && known.file.equals(sha256)
+        const owned = isReplaced ? known : ownedBy(writer, uploaded)
         if (owned.file.length > 0) {
           if (old !== undefined) {
             return { changes, result: { sha256, record: old, isNew: false, removals } }

@@ -14,6 +14,7 @@ import {
   TAILS_PER_TURN,
   type Uploads,
   type UploadTerms,
+  writableBy,
 } from './uploads'
 import { WritePipeline } from './write-pipeline'
 
@@ -69,18 +70,23 @@ export class FileWriter {
   private savedMs = 0
   /** Tail keys are numbered. This writer uses `turn` and `turn + 1`, and no other writer does. */
   private turn = 0
+  /** Whether others know the upload's id, and so can take the upload over. */
+  private readonly isShared: boolean
+  readonly id: Buffer
 
   constructor(
     private readonly store: FileStore,
     private readonly uploads: Uploads,
     private readonly terms: UploadTerms,
-    readonly id: Buffer = store.randomBytes(ID_BYTES),
+    id?: Buffer,
     /** This writer's id. The upload's record names the one writer that may continue. */
     private readonly writer: Buffer = store.randomBytes(ID_BYTES),
     chunkBytes: number = chunkBytesFor(store.valueBytesMax),
   ) {
     this.chunkBytes = chunkBytes
-    this.lists = new HashListWriter(store, id, chunkBytes)
+    this.isShared = id !== undefined
+    this.id = id ?? store.randomBytes(ID_BYTES)
+    this.lists = new HashListWriter((key, list) => this.put(key, list), this.id, chunkBytes)
   }
 
   /** Resumes an upload from its first byte. `record` comes from `Uploads.take`. */
@@ -248,10 +254,15 @@ export class FileWriter {
     const record = found && decodeUpload(found)
     if (record?.writer.equals(writer) && !record.isDropped) return
     await uploads.removeTails(id, this.turn, this.turn + TAILS_PER_TURN)
-    if (!isGone(record)) return
+    // After a long time, the record may have expired because another writer has finished the file.
+    if (!isGone(record) || (this.isShared && this.isStale)) return
     const [from, to] = [Math.floor(saved.offset / chunkBytes), chunksOf(position, chunkBytes)]
     await uploads.removeChunks(id, from, to)
     await uploads.removeLists(id, to, chunkBytes)
+  }
+
+  private get isStale(): boolean {
+    return this.store.wallMs() - this.savedMs > STALE_MS
   }
 
   private newChunk(): Buffer {
@@ -287,17 +298,18 @@ export class FileWriter {
 
   private put(key: Buffer, bytes: Buffer): Promise<void> {
     const { store, pipeline } = this
-    return withRetries(
-      store,
-      () => store.write(key, bytes),
-      () => !pipeline.hasFailed,
-    )
+    const write = async () => {
+      // All writers of an upload use the same keys, so one that was overtaken must not write.
+      if (this.isShared) writableBy(this.writer, await store.read(uploadKey(this.id), 'most'))
+      await store.write(key, bytes)
+    }
+    return withRetries(store, write, () => !pipeline.hasFailed)
   }
 
   /** Resolves once the upload's record has reserved this chunk number. */
   private async reserve(number: number): Promise<void> {
     await this.open()
-    const isStale = this.store.wallMs() - this.savedMs > STALE_MS
+    const { isStale } = this
     // Check that the upload still exists: if not, a chunk written now would never be deleted.
     if (isStale) this.saving ??= this.saveCheckpoint(this.saved)
     if (isStale) await this.saving

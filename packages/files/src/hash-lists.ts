@@ -1,9 +1,7 @@
 import { listKey } from './file-keys'
-import type { FileStore } from './file-store'
 import { hashAt, sha256 } from './hashes'
 import { DIRECT_MAX, hashesPerList } from './layout'
 import type { FileRecord } from './records'
-import { withRetries } from './retries'
 
 /**
  * Collects the hashes of a file's chunks. If there are too many for the file's record, they are
@@ -15,7 +13,7 @@ export class HashListWriter {
   private readonly perList: number
 
   constructor(
-    private readonly store: FileStore,
+    private readonly write: (key: Buffer, list: Buffer) => Promise<void>,
     private readonly upload: Buffer,
     chunkBytes: number,
   ) {
@@ -41,7 +39,7 @@ export class HashListWriter {
     this.pending = []
     const key = listKey(this.upload, this.lists.length)
     this.lists.push(sha256(list))
-    await withRetries(this.store, () => this.store.write(key, list))
+    await this.write(key, list)
   }
 }
 

@@ -91,7 +91,8 @@ export class Uploads {
   }
 
   /**
-   * Makes `writer` the only writer that may continue the upload.
+   * Makes `writer` the only writer that may continue the upload. An upload that has all its bytes
+   * keeps its writer's id, so that a repeat does not stop a long finish. The first to commit wins.
    * @returns the upload's record; undefined if there is no such upload.
    */
   take(id: Buffer, writer: Buffer): Promise<UploadRecord | undefined> {
@@ -100,8 +101,8 @@ export class Uploads {
       this.store.change([key], ([found]) => {
         const record = found && decodeUpload(found)
         if (isGone(record)) return { changes: [], result: undefined }
-        if (record.file.length > 0) return { changes: [], result: record }
-        const { turn } = record
+        const { file, offset, size, turn } = record
+        if (file.length > 0 || offset === size) return { changes: [], result: record }
         // If `writer` owns the upload already, as after a retry of this call, it keeps its tail
         // keys.
         const next = record.writer.equals(writer) ? turn : turn + TAILS_PER_TURN
@@ -120,7 +121,7 @@ export class Uploads {
     const key = uploadKey(id)
     await withRetries(this.store, () =>
       this.store.change([key], ([found]) => {
-        const record = ownedBy(writer, found)
+        const record = writableBy(writer, found)
         const activeMs = this.store.wallMs()
         const next = { ...record, activeMs, offset, chain, tail, tailTurn, reserved }
         return { changes: [{ key, value: encodeUpload(next) }], result: undefined }
@@ -321,6 +322,13 @@ export function ownedBy(writer: Buffer, found: Buffer | undefined): UploadRecord
   }
   if (record.writer.equals(writer)) return record
   throw new CassioError('CASSIO_REFUSED', 'another writer has taken over this upload')
+}
+
+/** As `ownedBy`, but also refuses an upload that has become a file. */
+export function writableBy(writer: Buffer, found: Buffer | undefined): UploadRecord {
+  const record = ownedBy(writer, found)
+  if (record.file.length === 0) return record
+  throw new CassioError('CASSIO_REFUSED', 'another writer has finished this upload')
 }
 
 /** Whether the upload can neither be continued nor report its result. */

@@ -243,9 +243,9 @@ describe('files', () => {
       await files.resume(ID, 'end'),
       await files.resume(ID, 'end'),
     ] as FileWriter[]
-    await send(one!, bytes.subarray(50_000))
     await send(two!, bytes.subarray(50_000))
-    expect(await codeOf(one!.finish())).toBe('CASSIO_REFUSED')
+    const late = send(one!, bytes.subarray(50_000)).then(() => one!.finish())
+    expect(await codeOf(late)).toBe('CASSIO_REFUSED')
     const file = await two!.finish()
     expect((await readAll(files, file)).equals(bytes)).toBe(true)
   })
