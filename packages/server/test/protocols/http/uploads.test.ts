@@ -1,5 +1,6 @@
 import { fileBytesMax } from '@cassiopeia/files'
 import { withCluster } from '../../../../kv/test/node/support'
+import { WireClient } from '../../../../kv/test/node/wire-client'
 import type { SimulatedCluster } from '../../../src'
 import { type Answer, ask } from './http-client'
 
@@ -109,6 +110,36 @@ describe('http: uploads', () => {
         'upload-offset': '5',
         'upload-metadata': metadata,
       })
+    })
+  })
+
+  test('http uploads: the node dies after the last byte: the client is led to the key', async () => {
+    await withCluster(three, async (cluster) => {
+      const size = 100_000
+      const path = (await begin(cluster, { 'Upload-Length': String(size) })).headers.location!
+      const send = (node: number, from: number, to: number) => {
+        const type = 'application/offset+octet-stream'
+        const headers = { 'Upload-Offset': String(from), 'Content-Type': type }
+        return ask(cluster, 'PATCH', path, { node, headers, body: Buffer.alloc(to - from, 1) })
+      }
+      const look = async () => (await ask(cluster, 'HEAD', path, { node: 2 })).headers
+      await send(0, 0, 99_000)
+      const wire = await WireClient.dial(cluster.simulation, cluster.contactPoints[1]!)
+      const head = [
+        `PATCH ${path} HTTP/1.1`,
+        `Host: ${cluster.contactPoints[1]}`,
+        'Content-Type: application/offset+octet-stream',
+        'Content-Length: 1000',
+        'Upload-Offset: 99000',
+      ]
+      wire.write(Buffer.from(`${head.join('\r\n')}\r\n\r\n${'\x01'.repeat(1_000)}`))
+      while ((await look())['upload-offset'] === '99000');
+      cluster.kill(1)
+      // A client of tus stops as soon as the offset equals the size.
+      expect(await look()).toMatchObject({ 'upload-offset': String(size - 1) })
+      const key = (await send(2, size - 1, size)).headers['cassio-key']
+      const { body } = await ask(cluster, 'GET', `/v1/files/${key}`)
+      expect(body === '\x01'.repeat(size)).toBe(true)
     })
   })
 })

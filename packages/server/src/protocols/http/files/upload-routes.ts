@@ -144,7 +144,7 @@ export function uploadRoutes(services: FileServices): readonly Route[] {
   async function takeMore(exchange: Exchange, id: Buffer, wanted: number): Promise<Headers> {
     const record = await files.uploads.find(id)
     if (record === undefined) throw noUpload()
-    checkOffset(wanted, offsetOf(record))
+    if (wanted !== record.offset || record.file.length > 0) checkOffset(wanted, offsetOf(record))
     const earlier = kept.take(id)
     // `resume` takes the upload away from any request that is still writing. That is why the offset
     // was checked above.
@@ -152,9 +152,13 @@ export function uploadRoutes(services: FileServices): readonly Route[] {
     if (writer === undefined) throw noUpload()
     if (!(writer instanceof FileWriter)) return completedHeaders(record.size, writer)
     // An earlier request whose connection broke may have stored more in the meantime.
-    checkOffset(wanted, writer.position)
+    let repeated = wanted === record.size - 1 && writer.position === record.size ? 1 : 0
+    checkOffset(wanted + repeated, writer.position)
     try {
-      for await (const part of exchange.parts()) await writer.write(part)
+      for await (const part of exchange.parts()) {
+        await writer.write(part.subarray(repeated))
+        if (part.length > 0) repeated = 0
+      }
     } catch (error) {
       // Stores what has arrived, so that the upload can be resumed there. If the disks are full,
       // the upload is deleted instead. The client does not wait for this.
@@ -233,8 +237,13 @@ function completedHeaders(size: number, sha256: Buffer): Headers {
   return { 'Upload-Offset': size, 'Cassio-Key': sha256.toString('hex') }
 }
 
+/**
+ * A client stops when the offset equals the size. So the last byte counts only once the file
+ * exists. Until then the client sends that byte again, and its request finishes the upload.
+ */
 function offsetOf({ file, size, offset }: UploadRecord): number {
-  return file.length > 0 ? size : offset
+  if (file.length > 0) return size
+  return offset === size && size > 0 ? size - 1 : offset
 }
 
 /** @throws HttpProblem 409 if the offsets differ. */
