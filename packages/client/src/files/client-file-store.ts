@@ -1,12 +1,14 @@
 import { sleep } from '@cassiopeia/env'
 import type { Decide, FileStore, FoundRecord, ReadScope } from '@cassiopeia/files'
 import type { OpenCalls } from '../connection/open-calls'
+import type { AbortListeners } from '../dispatch/abort-listeners'
 import type { ClientPorts } from '../options'
 import type { KeyCalls } from '../prefixed-client'
 
 export interface FileSession {
   readonly ports: ClientPorts
   readonly calls: OpenCalls
+  readonly aborts: AbortListeners<() => void>
   /**
    * A value size that all connected nodes accept, at most 1 MiB.
    * @throws CassioError before `connect`.
@@ -23,7 +25,7 @@ export class ClientFileStore implements FileStore {
 
   constructor(
     private readonly client: KeyCalls,
-    private readonly session: Omit<FileSession, 'calls'>,
+    private readonly session: Omit<FileSession, 'calls' | 'aborts'>,
   ) {}
 
   get valueBytesMax(): number {

@@ -81,6 +81,8 @@ export interface FileRange {
 }
 
 const PUT_NAMES = new Set(['name', 'type', 'upload', 'references', 'signal', 'onProgress'])
+/** Larger parts of a source are divided, so that progress is told and an abort is noticed. */
+const PART_BYTES_MAX = 512 * 1024
 const RANGE_NAMES = new Set(['start', 'end'])
 
 /**
@@ -115,9 +117,10 @@ export class ClientFiles {
     const id = upload === undefined ? undefined : readUploadId(upload)
     const parts = new SourceParts(source)
     try {
+      const { aborts } = this.session()
       return await this.whole((store, call) => {
         store.signal = signal
-        const next = call.outside(() => parts.next())
+        const next = call.outside(() => (signal ? parts.nextUnless(signal, aborts) : parts.next()))
         const awaited = { [Symbol.asyncIterator]: () => ({ next }) }
         return this.putParts(awaited, { name, type, references, onProgress }, id, store)
       })
@@ -151,7 +154,6 @@ export class ClientFiles {
     try {
       if (id !== undefined) await writer.open()
       for await (const part of parts) {
-        if (signal?.aborted) throw new CassioError('CASSIO_ABORTED', 'the upload was aborted')
         await writer.write(part)
         onProgress?.(writer.position)
       }
@@ -167,8 +169,7 @@ export class ClientFiles {
         signal?.aborted === true,
       )
       if (!signal?.aborted) throw error
-      const applied = isFinishing ? 'unknown' : 'none'
-      throw new CassioError('CASSIO_ABORTED', 'the upload was aborted', { applied })
+      throw abortedUpload(isFinishing ? 'unknown' : 'none')
     }
   }
 
@@ -249,6 +250,10 @@ export class ClientFiles {
   }
 }
 
+function abortedUpload(applied: 'none' | 'unknown'): CassioError {
+  return new CassioError('CASSIO_ABORTED', 'the upload was aborted', { applied })
+}
+
 interface PutSettings {
   readonly name: string
   readonly type: string
@@ -289,6 +294,20 @@ class SourceParts {
     return first ?? this.parts.next()
   }
 
+  /** As `next`, but fails as soon as `signal` fires, even if the source stalls. */
+  nextUnless(
+    signal: AbortSignal,
+    aborts: FileSession['aborts'],
+  ): Promise<IteratorResult<Buffer, void>> {
+    let abort: () => void
+    return new Promise<IteratorResult<Buffer, void>>((resolve, reject) => {
+      abort = () => reject(abortedUpload('none'))
+      if (signal.aborted) return abort()
+      aborts.add(signal, abort)
+      this.next().then(resolve, reject)
+    }).finally(() => aborts.remove(signal, abort))
+  }
+
   /** Closes the source if it has not ended. Does not wait for a source that hangs. */
   end(): void {
     this.parts.return().catch(() => {})
@@ -296,9 +315,17 @@ class SourceParts {
 }
 
 async function* partsOf(source: FileSource): AsyncGenerator<Buffer, void> {
-  if (typeof source === 'string' || isUint8Array(source)) yield bufferOf(source)
-  else if (isIterable(source)) for await (const part of source) yield bufferOf(part)
+  if (typeof source === 'string' || isUint8Array(source)) yield* divided(bufferOf(source))
+  else if (isIterable(source)) for await (const part of source) yield* divided(bufferOf(part))
   else throw new TypeError('a file must be bytes, text, or a stream of them')
+}
+
+function* divided(bytes: Buffer): Generator<Buffer, void> {
+  let rest = bytes
+  for (; rest.length > PART_BYTES_MAX; rest = rest.subarray(PART_BYTES_MAX)) {
+    yield rest.subarray(0, PART_BYTES_MAX)
+  }
+  yield rest
 }
 
 function isIterable(source: unknown): boolean {
