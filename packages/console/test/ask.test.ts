@@ -3,12 +3,13 @@ import { askJson } from '../src/api/ask'
 afterEach(() => jest.restoreAllMocks())
 
 const fail = () => Promise.reject(new TypeError('failed'))
+const cutOff = async () => ({ ok: true, headers: new Headers(), json: fail })
 const TOO_SLOW = 'this node has not answered within 15 s, and may be overloaded'
 
 test.each([
   ['the connection fails', false, fail, 'this node does not answer'],
   ['the time is up', true, fail, TOO_SLOW],
-  ['the time is up within the body', true, async () => ({ ok: true, json: fail }), TOO_SLOW],
+  ['the time is up within the body', true, cutOff, TOO_SLOW],
 ])('console: requests: %s: the problem says so', async (_, isLate, answer, message) => {
   const deadline = isLate ? AbortSignal.abort() : new AbortController().signal
   jest.spyOn(AbortSignal, 'timeout').mockReturnValue(deadline)

@@ -113,7 +113,7 @@ const TYPES: Readonly<Record<ValueForm, string>> = {
 export interface NewValue {
   readonly form: ValueForm
   readonly text: string
-  /** The time to live, such as `30s`. Empty if the value never expires. */
+  /** The time to live, such as `30s` or `never`. Empty for the keyspace's default. */
   readonly ttl: string
   /** Stores the value without a type, as Redis clients do. */
   readonly isUntyped: boolean

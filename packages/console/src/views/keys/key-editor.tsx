@@ -1,4 +1,5 @@
 import { useState } from 'preact/hooks'
+import { nodeNowMs } from '../../api/ask'
 import { isUnaddressable, type KeyName } from '../../api/key-name'
 import { type KeyValue, readKey, type ValueForm, writeKey } from '../../api/one-key'
 import { Problem, problemOf } from '../../api/problem'
@@ -27,9 +28,12 @@ export function KeyEditor({ name, permits, value, onDone, onCancel }: KeyEditorP
   const [newName, setNewName] = useState('')
   const [form, setForm] = useState<ValueForm>(value?.form ?? 'text')
   const [text, setText] = useState(value?.text ?? '')
-  const [ttl, setTtl] = useState(
-    value?.expiresAtMs === undefined ? '' : formatTtl(value.expiresAtMs - Date.now()),
-  )
+  const ttlLeft = () =>
+    value?.expiresAtMs === undefined ? '' : formatTtl(value.expiresAtMs - nodeNowMs())
+  const [firstTtl] = useState(ttlLeft)
+  const [ttl, setTtl] = useState(firstTtl)
+  /** What an empty field means. Only a new key gets the time to live of its keyspace. */
+  const emptyTtl = name === undefined ? '' : 'never'
   const [seenEtag, setSeenEtag] = useState(value?.etag)
   /** The value that another client has written meanwhile. */
   const [other, setOther] = useState<KeyValue>()
@@ -48,10 +52,12 @@ export function KeyEditor({ name, permits, value, onDone, onCancel }: KeyEditorP
       if (isUnaddressable(key)) throw new Problem(400, 'browsers cannot send a URL with this key')
       const textToWrite =
         form === 'text' && lineEnds === '\r\n' ? text.replaceAll('\n', lineEnds) : text
+      // An untouched field keeps the time of expiry, however long the edit has taken.
+      const isKept = ttl === firstTtl && seenEtag === value?.etag
       await writeKey(
         keyspace,
         key,
-        { form, text: textToWrite, ttl: ttl.trim(), isUntyped },
+        { form, text: textToWrite, ttl: (isKept ? ttlLeft() : ttl.trim()) || emptyTtl, isUntyped },
         isBlind ? null : seenEtag,
       )
       onDone(key)
@@ -130,7 +136,7 @@ export function KeyEditor({ name, permits, value, onDone, onCancel }: KeyEditorP
         <label>
           Expires after
           <input
-            placeholder="never"
+            placeholder={emptyTtl || 'default'}
             aria-describedby="ttl-hint"
             spellcheck={false}
             size={10}
@@ -139,7 +145,7 @@ export function KeyEditor({ name, permits, value, onDone, onCancel }: KeyEditorP
           />
         </label>
         <span id="ttl-hint" class="quiet">
-          such as 30s, 1h30m or 7d
+          such as 30s, 1h30m, 7d or never
         </span>
       </div>
       {isBlind && <p>You may not read this key. If it has a value, that is replaced.</p>}
