@@ -88,6 +88,8 @@ describeWithChromium('console', () => {
     expect(offences.splice(0)).toEqual([])
   })
 
+  const press = (name: string) => page.getByRole('button', { name, exact: true }).click()
+
   async function logIn(token = SECRET): Promise<void> {
     await page.goto(`${origin}/`)
     await page.getByLabel('Password, token or secret').fill(token)
@@ -269,6 +271,93 @@ describeWithChromium('console', () => {
       expect(await page.getByRole('button', { name: 'Edit' }).count()).toBe(0)
     },
   )
+
+  deepTest(
+    'console: a keyspace has a time to live: a key that never expires stays so',
+    async () => {
+      await client.keyspaces.create('cache', { ttlMs: HOUR_MS })
+      const cache = client.keyspace('cache')
+      await cache.set('kept', 'old', { ttlMs: Number.POSITIVE_INFINITY })
+      await logIn()
+      await page.getByRole('link', { name: 'Keys' }).click()
+      await page.getByLabel('Keyspace').selectOption('cache')
+      await press('kept')
+      await press('Edit')
+      await press('Set')
+      await page.getByText('The value is set.').waitFor()
+      expect(await cache.ttl('kept')).toBe(Number.POSITIVE_INFINITY)
+      await client.keyspaces.drop('cache', { purge: true })
+    },
+  )
+
+  deepTest("console: the browser's clock is ahead: an edit keeps the time to live", async () => {
+    await client.set('session', 'old', { ttlMs: HOUR_MS })
+    await logIn()
+    await page.evaluate(`{ const { now } = Date; Date.now = () => now() + ${2 * HOUR_MS} }`)
+    await openKey('session')
+    await press('Edit')
+    await page.getByLabel('Value', { exact: true }).fill('new')
+    await press('Set')
+    await page.getByText('The value is set.').waitFor()
+    expect(await client.ttl('session')).toBeGreaterThan(HOUR_MS / 2)
+    expect(await client.ttl('session')).toBeLessThanOrEqual(HOUR_MS + 2_000)
+  })
+
+  deepTest('console: six hidden tabs show a key: one more tab can still be used', async () => {
+    await client.set('tabs', 'first')
+    await logIn()
+    const first = page
+    const setVisibility = (state: string) =>
+      page.evaluate(`
+        Object.defineProperty(document, 'visibilityState', { value: '${state}', configurable: true })
+        document.dispatchEvent(new Event('visibilitychange'))`)
+    try {
+      for (let tab = 0; tab < 6; tab += 1) {
+        const watching = page.waitForResponse(/v1\/watch/)
+        await openKey('tabs')
+        await watching
+        await setVisibility('hidden')
+        page = await context.newPage()
+        await page.goto(`${origin}/#keys`)
+      }
+    } finally {
+      page = first
+    }
+    await client.set('tabs', 'second')
+    await setVisibility('visible')
+    await page.locator('pre').getByText('second').waitFor()
+  })
+
+  deepTest('console: a proxy answers a watch with 502: the key is followed again', async () => {
+    await client.set('proxied', 'first')
+    await logIn()
+    await page.route('**/v1/watch?*', (route) => route.fulfill({ status: 502 }), { times: 1 })
+    await openKey('proxied')
+    await page.locator('pre').getByText('first').waitFor()
+    await client.set('proxied', 'second')
+    await page.locator('pre').getByText('second').waitFor()
+  })
+
+  deepTest('console: the login ends during an edit: it goes on after the next login', async () => {
+    await logIn()
+    const commands = [{ run: ['HSET', 'name', 'old'] }]
+    await page.request.post(`${origin}/v1/items/profile`, { data: { commands } })
+    await openKey('profile')
+    await press('Edit name')
+    await page.getByLabel('Value', { exact: true }).fill('unsaved')
+    await context.clearCookies()
+    // The change makes the page read the key again, which fails.
+    await page.request.post(`${origin}/v1/items/profile`, {
+      data: { commands: [{ run: ['HSET', 'age', '7'] }] },
+      headers: { Authorization: `Bearer ${SECRET}` },
+    })
+    await page.getByLabel('Password, token or secret').click()
+    await page.keyboard.type(SECRET)
+    await press('Log in')
+    expect(await page.getByLabel('Value', { exact: true }).inputValue()).toBe('unsaved')
+    await press('Save')
+    await page.getByText('The field is changed.').waitFor()
+  })
 
   deepTest('console: many keys: paging forwards and back', async () => {
     const names = Array.from({ length: 120 }, (_, i) => `page/${String(i).padStart(3, '0')}`)

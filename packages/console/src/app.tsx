@@ -6,6 +6,7 @@ import type { KeyName } from './api/key-name'
 import { DEFAULT_KEYSPACE } from './api/keyspace'
 import { useTraffic } from './charts/use-traffic'
 import { ChosenKeyspace } from './parts/keyspace-choice'
+import { IsLoggedIn } from './parts/logged-in'
 import { Login } from './parts/login'
 import { ProblemNote } from './parts/problem-note'
 import { type Shortcut, Shortcuts } from './parts/shortcuts'
@@ -134,7 +135,7 @@ export function App() {
   }
 
   return (
-    <>
+    <IsLoggedIn.Provider value={isLoggedIn}>
       <button type="button" class="skip" onClick={() => main.current?.focus()}>
         Skip to the content
       </button>
@@ -242,7 +243,7 @@ export function App() {
         )}
         {isLoggedIn && <Shortcuts shortcuts={shortcuts} />}
       </footer>
-    </>
+    </IsLoggedIn.Provider>
   )
 }
 

@@ -2,6 +2,7 @@ import { useEffect, useState } from 'preact/hooks'
 import type { KeyName } from '../api/key-name'
 import { watchKeys } from '../api/watch'
 import { useKeyspace } from './keyspace-choice'
+import { useWatch } from './use-watch'
 
 /** Limits how often a key that changes quickly is read again. */
 const PAUSE_MS = 500
@@ -15,15 +16,10 @@ const PAUSE_MS = 500
 export function useChange(key: KeyName, id: string, isBusy: boolean, reload: () => void): void {
   const keyspace = useKeyspace()
   const [isStale, setStale] = useState(false)
-  useEffect(() => {
-    const markStale = () => setStale(true)
-    // The key may have changed before the watch began, so `onOpen` counts as a change.
-    return watchKeys(
-      { key },
-      { onOpen: markStale, onChange: markStale, onGap: markStale },
-      keyspace,
-    )
-  }, [id])
+  const markStale = () => setStale(true)
+  // The key may have changed before the watch began, so `onOpen` counts as a change.
+  const listener = { onOpen: markStale, onChange: markStale, onGap: markStale }
+  useWatch((onEnd) => watchKeys({ key }, { ...listener, onEnd }, keyspace), [id])
   useEffect(() => {
     if (!isStale || isBusy) return
     const timer = setTimeout(() => {

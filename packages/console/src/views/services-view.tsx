@@ -1,4 +1,4 @@
-import { useEffect, useMemo, useState } from 'preact/hooks'
+import { useMemo, useState } from 'preact/hooks'
 import type { Change } from '../api/change'
 import type { KeyName } from '../api/key-name'
 import type { Problem } from '../api/problem'
@@ -6,6 +6,7 @@ import { whyRefused } from '../api/watch'
 import { plural } from '../format'
 import { ProblemNote } from '../parts/problem-note'
 import { Table } from '../parts/table'
+import { useWatch } from '../parts/use-watch'
 import {
   type Instance,
   instanceOf,
@@ -101,7 +102,7 @@ function useInstances() {
   const [instances, setInstances] = useState<readonly Instance[]>()
   const [isStale, setStale] = useState(false)
   const [problem, setProblem] = useState<Problem>()
-  useEffect(() => {
+  useWatch((onEnd) => {
     const all = new Map<string, Instance>()
     let isReady = false
     let hasChanged = false
@@ -121,13 +122,18 @@ function useInstances() {
       isReady = true
       hasChanged = true
       setStale(false)
+      setProblem(undefined)
     })
     source.addEventListener('heartbeat', ({ data }) => {
       setStale((JSON.parse(data) as { readonly staleMs: number }).staleMs > STALE_MS)
     })
     source.addEventListener('error', () => {
       setStale(true)
-      if (source.readyState === EventSource.CLOSED) void whyRefused(PATH).then(setProblem)
+      if (source.readyState !== EventSource.CLOSED) return
+      void whyRefused(PATH).then((reason) => {
+        setProblem(reason)
+        onEnd(reason)
+      })
     })
     const timer = setInterval(() => {
       if (!isReady || !hasChanged) return

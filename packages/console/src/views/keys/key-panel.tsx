@@ -1,4 +1,5 @@
 import { useEffect, useRef, useState } from 'preact/hooks'
+import { nodeNowMs } from '../../api/ask'
 import { escapeKey, isUnaddressable, type KeyName, showKey } from '../../api/key-name'
 import { type KeyValue, readKey } from '../../api/one-key'
 import { formatBytes, formatSpan, formatTime, stampMs } from '../../format'
@@ -37,10 +38,14 @@ export function KeyPanel({ name, mayWrite, onChange, onClose, onPlacement }: Key
   const [reloads, setReloads] = useState(0)
   const isAddressable = !isUnaddressable(name)
   const reload = () => setReloads((last) => last + 1)
-  const { answer, problem, isPending } = useAnswer(
+  const { problem, isPending, ...latest } = useAnswer(
     isAddressable ? (signal) => readKey(keyspace, name, signal) : undefined,
     [id, reloads],
   )
+  // The value stays after a failed reload, or an open editor would vanish with its input.
+  const lastRead = useRef<KeyValue | undefined>(undefined)
+  if (problem === undefined) lastRead.current = latest.answer
+  const answer = lastRead.current
   useChange(name, id, action !== undefined, reload)
   // Focus the heading after a change, because the element that had the focus may be gone.
   useEffect(() => heading.current?.focus(), [changes])
@@ -157,7 +162,7 @@ function Facts({ value }: { readonly value: KeyValue }) {
       <div>
         <dt>Expires</dt>
         <dd>
-          {expiresAtMs === undefined ? 'never' : `in ${formatSpan(expiresAtMs - Date.now())}`}
+          {expiresAtMs === undefined ? 'never' : `in ${formatSpan(expiresAtMs - nodeNowMs())}`}
         </dd>
       </div>
     </dl>
