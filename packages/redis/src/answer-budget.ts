@@ -36,7 +36,7 @@ export class AnswerBudget implements OutputHolder {
   private gatheredBytes = 0
 
   constructor(
-    budget: OutputBudget,
+    private readonly budget: OutputBudget,
     pauseBytes: number,
     private readonly owner: AnswerBudgetOwner,
     private readonly order: ReplyOrder,
@@ -97,6 +97,26 @@ export class AnswerBudget implements OutputHolder {
     if (last?.until === order.tail) last.bytes += bytes
     else gatherings.push({ until: order.tail, bytes })
     return true
+  }
+
+  /** Takes back parts that `gather` has counted, because their values were dropped. */
+  discard(bytes: number): void {
+    let left = bytes
+    for (const gathering of this.gatherings.toReversed()) {
+      const part = Math.min(left, gathering.bytes)
+      gathering.bytes -= part
+      this.gatheredBytes -= part
+      left -= part
+    }
+    this.trim()
+  }
+
+  /** Whether only the answers of other connections keep `gather` from counting this many bytes. */
+  isCrowdedOut(bytes: number): boolean {
+    const { budget } = this
+    const needed = this.owner.outputBytes + this.order.bytes + this.gatheredBytes + bytes
+    const more = needed - this.share.lease
+    return more > 0 && needed <= budget.bytesMax / 2 && budget.bytes + more > budget.bytesMax / 2
   }
 
   /**

@@ -1,4 +1,4 @@
-import { forEachLimited } from '@cassiopeia/env'
+import { forEachLimited, sleep } from '@cassiopeia/env'
 import { optionToRaise } from '@cassiopeia/kv'
 import { CassioError } from '@cassiopeia/protocol'
 import { ReplyError } from './protocol/reply'
@@ -7,6 +7,8 @@ import type { RespSession } from './resp-session'
 
 /** An upper bound on the bytes that RESP's framing adds to each value of an answer. */
 const REPLY_OVERHEAD_BYTES = 16
+/** A read that lacks the memory for its answer looks for some at this interval. */
+const MEMORY_POLL_MS = 20
 
 /**
  * Calls `run` for each item of a command, up to `parallelKeysMax` at a time. No further call starts
@@ -67,6 +69,38 @@ export function partlyDone(error: Error, done: number, all: number, what: string
 export class ReplySizeLimit {
   private left: number
   private bytes = 0
+  /** How many of `bytes` the node's budget has accepted. */
+  private gatheredBytes = 0
+  /** Whether a value was refused because of the unread answers of other clients. */
+  private wasCrowdedOut = false
+
+  /**
+   * Runs a read with a limit. If the unread answers of other clients leave no memory, the values are
+   * dropped, and the read runs again once there is some, as a GET does. It waits long enough for a
+   * client that reads nothing to be disconnected, but at most `respTimeoutMs`.
+   */
+  static async around<Result>(
+    session: RespSession,
+    read: (size: ReplySizeLimit) => Promise<Result>,
+  ): Promise<Result> {
+    const { gateway } = session
+    const { deadlineMs } = gateway
+    for (;;) {
+      const size = new ReplySizeLimit(session)
+      try {
+        return await read(size)
+      } catch (error) {
+        if (!size.wasCrowdedOut) throw error
+        const { answers } = session.writer
+        answers.discard(size.gatheredBytes)
+        do {
+          gateway.outputBudget.noteShortage()
+          await sleep(gateway.timers, MEMORY_POLL_MS)
+          if (session.closed || gateway.time.refresh() >= deadlineMs) throw error
+        } while (answers.isCrowdedOut(size.bytes))
+      }
+    }
+  }
 
   constructor(private readonly session: RespSession) {
     this.left = session.gateway.node.settings.outputBytesMax - session.outputBytes
@@ -83,7 +117,13 @@ export class ReplySizeLimit {
     const all = bytes + REPLY_OVERHEAD_BYTES
     this.left -= all
     this.bytes += all
-    return this.left > 0 && this.session.writer.answers.gather(all)
+    if (this.left <= 0) return false
+    const { answers } = this.session.writer
+    const isGathered = answers.gather(all)
+    if (isGathered) this.gatheredBytes += all
+    else this.wasCrowdedOut = answers.isCrowdedOut(this.bytes - this.gatheredBytes)
+    if (this.wasCrowdedOut) this.session.gateway.outputBudget.noteShortage()
+    return isGathered
   }
 
   private cause(): string {

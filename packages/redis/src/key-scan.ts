@@ -118,13 +118,14 @@ export async function listKeys(
   keyspace: ClientKeyspace = session.keyspace,
 ): Promise<Buffer[]> {
   const glob = new Glob(pattern!)
-  const budget = new ReplySizeLimit(session)
-  const found: Buffer[] = []
-  await forAllKeys(session, keyspace, glob.prefix, (key) => {
-    if (!glob.matches(key)) return
-    budget.take(key.length)
-    // Without a copy, each key would keep its whole page in memory.
-    found.push(Buffer.from(key))
+  return ReplySizeLimit.around(session, async (budget) => {
+    const found: Buffer[] = []
+    await forAllKeys(session, keyspace, glob.prefix, (key) => {
+      if (!glob.matches(key)) return
+      budget.take(key.length)
+      // Without a copy, each key would keep its whole page in memory.
+      found.push(Buffer.from(key))
+    })
+    return found
   })
-  return found
 }

@@ -44,13 +44,6 @@ const CALL_KINDS = {
 } satisfies Record<string, Call>
 
 /**
- * The unread answers of writes cannot be dropped, and the node refuses reads of several keys while
- * those answers fill its memory (docs/reference/limits.md). No scene has both.
- */
-const WRITES = new Set(['GETDEL', 'GETSET', 'LPOP', 'LMPOP', 'SPOP'])
-const SEVERAL_KEYS = new Set(['MGET', 'SUNION', 'XREAD'])
-
-/**
  * A client sends a pipeline whose answers exceed the node's memory for answers, and reads them
  * sooner or later. It must get every answer, even beside a client that reads nothing.
  */
@@ -68,8 +61,6 @@ export const playLargeAnswers: Workload = (seed) => {
   }
   const callsOf = (prefix: string, kinds: typeof scene.kinds) =>
     Array.from({ length: CALLS }, (_, i) => CALL_KINDS[pick(kinds)](`${prefix}${i}`))
-  const readsSeveral = scene.form === 'plain' && scene.kinds.some((kind) => SEVERAL_KEYS.has(kind))
-  if (readsSeveral && WRITES.has(scene.neighbour ?? '')) scene.neighbour = 'LRANGE'
   const calls = callsOf('k', scene.kinds)
   const unread = scene.neighbour === undefined ? [] : callsOf('n', [scene.neighbour])
   const node = { ...NODE, outputPauseBytes: scene.outputPauseBytes }

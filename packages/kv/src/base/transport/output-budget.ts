@@ -49,6 +49,8 @@ export class OutputBudget {
   private timer: Timer | undefined
   /** Whether memory was returned since the last check. */
   private hasFreed = false
+  /** Whether `noteShortage` was called since the last check. */
+  private wasShort = false
   /** The connection that may send one answer beyond the limit. */
   private exempt: OutputShare | undefined
 
@@ -129,6 +131,12 @@ export class OutputBudget {
     }
   }
 
+  /** Like `watchHolders`, for an answer that lacks memory, and asks again instead of waiting. */
+  noteShortage(): void {
+    this.wasShort = true
+    this.watchHolders()
+  }
+
   forget(share: OutputShare): void {
     this.waiting.delete(share)
     this.lease(share, 0)
@@ -152,7 +160,9 @@ export class OutputBudget {
 
   private checkStalls(): void {
     this.timer = undefined
-    if (this.waiting.size === 0 && this.bytes <= OVERDRAFT_FACTOR * this.bytesMax) return
+    const isNeeded = this.waiting.size > 0 || this.wasShort
+    this.wasShort = false
+    if (!isNeeded && this.bytes <= OVERDRAFT_FACTOR * this.bytesMax) return
     this.arm()
     for (const share of this.holders) {
       if (share.countStalledChecks() >= STALLED_CHECKS_MAX) share.holder.onStalled()

@@ -90,13 +90,21 @@ export function readingCommand(
  * are read and the operation runs again, until no key is missing.
  * @param known Keys that `operation` certainly needs.
  */
-export async function readAndRun(
+export function readAndRun(
+  session: RespSession,
+  operation: MultiKeyOperation,
+  known: readonly Buffer[],
+): Promise<Reply> {
+  return ReplySizeLimit.around(session, (budget) => readWithin(budget, session, operation, known))
+}
+
+async function readWithin(
+  budget: ReplySizeLimit,
   session: RespSession,
   operation: MultiKeyOperation,
   known: readonly Buffer[],
 ): Promise<Reply> {
   const { keyService } = session.gateway
-  const budget = new ReplySizeLimit(session)
   const keys = new ReadKeys()
   for (const key of known) keys.find(key)
   const run = (elements: ElementSession): Reply => {

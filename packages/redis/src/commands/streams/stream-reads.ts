@@ -105,10 +105,13 @@ const XREAD: CommandSpec = {
       )
     })
     const firstOrder = orderOfFirstReads(ids)
-    const find = async (attempt: number, level: ConsistencyCode): Promise<Reply> => {
+    const find = async (
+      attempt: number,
+      level: ConsistencyCode,
+      size?: ReplySizeLimit,
+    ): Promise<Reply> => {
       const countMax = attempt === 0 ? count : (count ?? COUNT_AFTER_WAITING)
       const found: Found[] = []
-      const size = keys.length > 1 ? new ReplySizeLimit(session) : undefined
       for (const i of attempt === 0 ? firstOrder : keys.keys()) {
         if (attempt === 0 && found.length > 0 && is(ids[i]!, '$')) break
         const key = keys[i]!
@@ -129,7 +132,11 @@ const XREAD: CommandSpec = {
       }
       return answer(found, session.version)
     }
-    return findOrBlock(session, keys, blockMs, find)
+    return findOrBlock(session, keys, blockMs, (attempt, level) =>
+      keys.length > 1
+        ? ReplySizeLimit.around(session, (size) => find(attempt, level, size))
+        : find(attempt, level),
+    )
   },
 }
 

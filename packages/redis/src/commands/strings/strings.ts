@@ -165,15 +165,15 @@ export const STRING_COMMANDS: readonly CommandSpec[] = [
     arguments: [many(KEY)],
     summary: 'Returns the values of several keys, each read separately; nil for keys without text.',
     multiKey: (_session, args) => (keys) => args.map((key) => textOrNone(keys.find(key))),
-    run: (session, keys) => {
-      const budget = new ReplySizeLimit(session)
-      return forEach(session, keys, async (key) => {
-        const found = await session.gateway.keyService.read(key, session.level)
-        const text = textOrNone(found)
-        budget.take(text?.length ?? 0)
-        return text
-      })
-    },
+    run: (session, keys) =>
+      ReplySizeLimit.around(session, (budget) =>
+        forEach(session, keys, async (key) => {
+          const found = await session.gateway.keyService.read(key, session.level)
+          const text = textOrNone(found)
+          budget.take(text?.length ?? 0)
+          return text
+        }),
+      ),
   },
   {
     name: 'mset',
