@@ -20,7 +20,11 @@ export async function meetSupervisor(): Promise<LaneStart> {
 export function laneNetwork(logger: Logger): Network {
   const { ReceivingNetwork } = loadPassedSockets()
   const network = new ReceivingNetwork(logger)
-  network.onListen = (address) => send({ type: 'bound', address: formatAddress(address) })
+  network.onListen = (address) => {
+    send({ type: 'bound', address: formatAddress(address) })
+    // A lane that listens again after a cancelled drain may have left an offer unanswered.
+    send({ type: 'ready' })
+  }
   process.on('message', ({ type }: ToLane, handle) => {
     if (type === 'socket' && handle) network.receive(handle, () => send({ type: 'closed' }))
     if (network.isListening) send({ type: 'ready' })

@@ -334,6 +334,15 @@ export class CoreCalls {
           loadPassTime().passTime(parts, membership.view!, params, login),
         peer: ({ params }) => loadPassTime().passOwnTime(parts, params),
       },
+      {
+        methods: ['dismiss-clients'],
+        need: 'peer',
+        peer: async ({ params }) => {
+          await parts.nodeCalls.viewFor(params)
+          await members.dismissClients()
+          return null
+        },
+      },
       { methods: ['epoch'], need: 'peer', peer: () => node.epoch },
       {
         methods: ['default-ttls'],

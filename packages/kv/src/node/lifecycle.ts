@@ -7,13 +7,13 @@ import {
   featureLevelOf,
   type JoinParams,
   LAG_MS_MAX,
+  machineOf,
   parseAddress,
   sumOf,
 } from '@cassiopeia/protocol'
 import { asDiskFailure } from '../base/common/disk-failure'
 import type { Acceptor } from '../base/transport/acceptor'
 import type { LoopTime } from '../base/transport/loop-time'
-import type { GossipService } from '../cluster/gossip/gossip-service'
 import type { ClusterView } from '../cluster/topology/cluster-view'
 import type { Joining } from '../cluster/topology/joining'
 import { readKnownCluster, rememberCluster } from '../cluster/topology/known-cluster'
@@ -43,6 +43,9 @@ export class Lifecycle {
   private lagWork: Timer | undefined
   private closing: Promise<void> | undefined
   private failed = false
+  /** Set from `dismissClients` until the node serves clients again. */
+  private dismissal: Promise<void> | undefined
+  private readmission: Timer | undefined
   /** Whether the cluster has removed this node, or does not let it join. */
   private isRefused = false
 
@@ -57,6 +60,7 @@ export class Lifecycle {
     })
     // A caller that does not await `formed` need not handle its rejection.
     this.formed.catch(() => {})
+    services.members.dismissClients = () => this.dismissClients()
   }
 
   /** Listens, and begins to dial. If that fails, the caller must close the node's parts. */
@@ -125,6 +129,44 @@ export class Lifecycle {
     this.parts.settings.onFatal?.(error)
   }
 
+  /**
+   * Sends the clients of a drained node elsewhere and answers their requests, as a stop does. The
+   * leader asks for this just before it removes the node, because the other members serve no
+   * removed node. They still count this one as live, so that the leader waits for its own hints.
+   */
+  private async dismissClients(): Promise<void> {
+    const { parts, services } = this
+    const { view } = services.membership
+    const own = view?.memberAt(view.ownIndex)
+    if (own?.phase !== 'draining' || this.closing !== undefined) return
+    const { timers } = parts.ports
+    this.readmission?.cancel()
+    this.readmission = timers.after(REMOVAL_MS_MAX, () => void this.readmitClients())
+    if (this.dismissal === undefined) {
+      services.context.isStopping = true
+      // Drivers know machines, not lanes, and must go on using a machine that keeps a lane.
+      const machineStays = view!.map.members.some(
+        (each) => machineOf(each) === machineOf(own) && each.phase !== 'draining',
+      )
+      if (!machineStays) for (const stop of services.layers.stops) stop.announce?.()
+      this.dismissal = drain({ ...parts, ...services, timers, keptWatches: undefined })
+    }
+    await this.dismissal
+  }
+
+  /** Undoes `dismissClients`. The leader may have failed, and the drain may have been cancelled. */
+  private async readmitClients(): Promise<void> {
+    const { acceptor, context } = this.services
+    this.dismissal = undefined
+    context.isStopping = false
+    try {
+      await acceptor.listen(parseAddress(this.parts.settings.listen))
+      if (context.isStopping) await acceptor.stopListening()
+    } catch (error) {
+      if (this.closing === undefined) this.owner.onFatal(error as CassioError)
+    }
+  }
+
   /** Keeps this node from founding a cluster if it saw an existing one before this start. */
   private async recallCluster(): Promise<void> {
     const { settings, ports } = this.parts
@@ -157,6 +199,7 @@ export class Lifecycle {
     const { serial, transactions, stamper, time } = parts
     const { logger, timers } = parts.ports
     logger.info('stopping', {})
+    this.readmission?.cancel()
     this.settleFormed.reject(new CassioError('CASSIO_CLOSED', 'the node was stopped'))
     services.gate.open()
     const { stops } = services.layers
@@ -167,7 +210,11 @@ export class Lifecycle {
     const keptWatches = keepsWatches ? services.watches : undefined
     // A node that was drained and then removed counts as failed.
     if (this.failed) announceStop(services)
-    else await drain({ ...services, serial, transactions, keptWatches, timers, time })
+    else {
+      services.gossipService.leave()
+      for (const stop of stops) stop.announce?.()
+      await drain({ ...services, serial, transactions, keptWatches, timers, time })
+    }
     const layersClosed = stops.toReversed().map((stop) => stop.close?.())
     services.gossipService.close()
     for (const stop of stops) stop.leavePeers?.()
@@ -229,12 +276,13 @@ const LATE_CALL_MS = 250
 /** A stop waits for late operations only if one was forwarded this recently. */
 const FORWARDING_MS = 1_000
 const POLL_INTERVAL_MS = 5
+/** A node that is still a member this long after it has dismissed its clients serves them again. */
+const REMOVAL_MS_MAX = 15_000
 
 interface DrainParts {
   readonly timers: Timers
   readonly time: LoopTime
   readonly acceptor: Acceptor
-  readonly gossipService: GossipService
   readonly clients: ReadonlySet<ClientSession>
   readonly layers: LayerSet
   readonly coordinator: Coordinator
@@ -248,8 +296,7 @@ interface DrainParts {
 /**
  * The first part of a stop. Connections may be closed afterwards.
  *
- * 1. Other nodes learn that this one stops, and send their requests elsewhere. New connections are
- *    refused, so that callers try another node.
+ * 1. New connections are refused, so that callers try another node.
  * 2. Clients leave. Clients of the SDK are notified. Each layer ends the connections of its own
  *    protocol (`LayerStop`).
  * 3. All requests that were accepted are answered.
@@ -257,8 +304,6 @@ interface DrainParts {
 async function drain(parts: DrainParts): Promise<void> {
   const { timers, time, clients, coordinator, serial, transactions } = parts
   const { stops } = parts.layers
-  parts.gossipService.leave()
-  for (const stop of stops) stop.announce?.()
   await parts.acceptor.stopListening()
   announceStop(parts)
   for (const stop of stops) stop.onNotListening?.()

@@ -53,6 +53,7 @@ export const CONTROL_METHODS = [
   'resp',
   'stamp-rival',
   'deliver-hints',
+  'dismiss-clients',
   'serial-prepare',
   'serial-accept',
   'serial-accept-change',

@@ -112,6 +112,8 @@ const ACTIONS: readonly MembersParams['action'][] = ['plan', 'change', 'cancel',
 
 /** How long one step of the moves waits for the own hints of drained members. */
 const HINTS_WAIT_MS = 2_000
+/** How long it waits for them to fetch the map, and to answer their clients' last requests. */
+const DISMISSAL_WAIT_MS = 6_000
 
 export interface MembersServiceParts {
   readonly settings: NodeSettings
@@ -182,6 +184,9 @@ export class MembersService {
 
   /** Decides on a change of the CQL schema. The node sets it, since tables lie above this layer. */
   decideSchema!: (call: SchemaEditCall, propose: Propose) => ReturnType<Leader['schema-edit']>
+
+  /** Ends this node's client connections in order, if it is being drained. The node sets it. */
+  dismissClients!: () => Promise<void>
 
   readonly edits = new EditMemory()
   readonly watch: MoveWatch
@@ -723,12 +728,24 @@ export class MembersService {
     return true
   }
 
-  /** A drained member stays while it has own hints, which may be the only copies of writes. */
+  /**
+   * Prepares the removal of drained members: they send their clients elsewhere. A member stays while
+   * it has own hints, which may be the only copies of writes.
+   */
   private async mayLeave(map: ClusterMap, staying: ClusterMap['members']): Promise<boolean> {
-    const { awaitHints, time, logger } = this.parts
+    const { awaitHints, calls, membership, time, logger } = this.parts
     const leaving = map.members.filter(({ id }) => !staying.some((each) => each.id === id))
     const seats = leaving.map(({ id }) => map.seats.indexOf(id))
+    const view = membership.view!
+    // A node of an earlier release refuses the call, and is removed all the same.
+    const dismiss = (seat: number) =>
+      calls
+        .call(view.peers[seat], 'dismiss-clients', { epoch: map.epoch }, DISMISSAL_WAIT_MS)
+        .catch(() => {})
     try {
+      await awaitHints(seats, time.refresh() + HINTS_WAIT_MS)
+      await Promise.all(seats.filter((seat) => view.isLive(seat)).map(dismiss))
+      // The clients' last writes may have left further hints.
       await awaitHints(seats, time.refresh() + HINTS_WAIT_MS)
       return true
     } catch {
