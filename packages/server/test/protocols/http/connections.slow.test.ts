@@ -41,6 +41,23 @@ describe('http: connections', () => {
     })
   })
 
+  test('http: a request behind an answer that closes the connection: has no effect', async () => {
+    await withCluster(one, async (cluster) => {
+      const closing = [
+        request('GET /nothing'),
+        request('PUT /v1/keys/k?unknown=1', 'x'),
+        request('POST /live'),
+      ]
+      for (const first of closing) {
+        const wire = await dial(cluster, first + request('POST /v1/counters/n'))
+        await wire.untilClosed(10_000)
+        await cluster.advance(100)
+        expect(parseAnswers(wire.text).map(({ headers }) => headers.connection)).toEqual(['close'])
+        expect([first, (await ask(cluster, 'GET', '/v1/keys/n')).status]).toEqual([first, 404])
+      }
+    })
+  })
+
   test('http: a program that pauses between its requests, and a slow upload: not cut off', async () => {
     await withCluster(one, async (cluster) => {
       const wire = await dial(cluster, request('PUT /v1/keys/k', 'x'))

@@ -1,6 +1,7 @@
 import {
   type Connection,
   drainHighWaterBytes,
+  type HttpResponse,
   type HttpStream,
   type Timer,
   type Timers,
@@ -44,6 +45,7 @@ export interface HttpSessionOwner {
 
 export interface OpenExchange {
   readonly request: { readonly complete: boolean }
+  readonly response: HttpResponse
   readonly isOver: boolean
   readonly isAnswered: boolean
   whenOver(listener: () => void): void
@@ -206,14 +208,22 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder, A
   /**
    * Waits until all earlier requests are answered, since clients may pipeline them. Requests must
    * take effect in order, and an answer that was made early would only take memory while it waits.
-   * @throws CallerGone
+   * @throws CallerGone, also if an earlier answer has ended the connection. The client then sends
+   * this request again, so it must not take effect.
    */
   async untilTurnOf(exchange: OpenExchange): Promise<void> {
     for (const earlier of this.exchanges) {
       if (earlier === exchange) break
       await new Promise<void>((resolve) => earlier.whenOver(resolve))
     }
-    if (exchange.isOver) throw new CallerGone()
+    // Answers to probes are not exchanges. A response gets its socket when those are sent too.
+    if (exchange.response.socket === null) {
+      await new Promise<void>((resolve) => {
+        exchange.response.once('socket', () => resolve())
+        exchange.whenOver(resolve)
+      })
+    }
+    if (exchange.isOver || this.closed || this.stream.destroyed) throw new CallerGone()
   }
 
   /** Called when all requests are answered. Starts the time limit for the next one. */
