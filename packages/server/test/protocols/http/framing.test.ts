@@ -58,3 +58,15 @@ test('http: a query with a needless &: its empty parts are skipped', () =>
   withCluster({ nodes: 1 }, async (cluster) => {
     expect((await ask(cluster, 'POST', '/v1/counters/k?&by=2&&max=2&')).body).toContain('2}')
   }))
+
+test('http: text that names another charset: stored only if it is the same in UTF-8', () =>
+  withCluster({ nodes: 1 }, async (cluster) => {
+    const put = async (charset: string, body: Buffer) => {
+      const headers = { 'Content-Type': `text/plain; charset=${charset}` }
+      return (await ask(cluster, 'PUT', '/v1/keys/k', { headers, body })).status
+    }
+    expect(await put('ISO-8859-1', Buffer.from('hello'))).toBe(204)
+    expect(await put('ISO-8859-1', Buffer.from('é', 'latin1'))).toBe(415)
+    expect(await put('UTF-16LE', Buffer.from('hello', 'utf16le'))).toBe(415)
+    expect((await ask(cluster, 'GET', '/v1/keys/k')).body).toBe('hello')
+  }))

@@ -1,4 +1,4 @@
-import { isUtf8 } from 'node:buffer'
+import { isAscii, isUtf8 } from 'node:buffer'
 import {
   CassioError,
   decodeValue,
@@ -21,6 +21,8 @@ const JSON_TYPE = 'application/json'
 const PACKED = 'application/vnd.msgpack'
 /** The media types of HTML forms, and of clients that do not set one. */
 const UNTYPED_MEDIA: readonly string[] = ['', 'application/x-www-form-urlencoded']
+/** Charsets that extend ASCII. Many Java clients name ISO-8859-1 by default. */
+const ASCII_SUPERSETS = /^(ascii|iso-8859-\d+|latin-?\d|windows-125\d)$/
 
 export const VALUE_CONTENT = Object.freeze({
   [BYTES]: { type: 'string', format: 'binary' },
@@ -75,7 +77,8 @@ export function valueIn(type: string | undefined, bytes: Buffer, json: JsonForm)
   }
   if (!media.startsWith('text/')) return { kind: ValueKind.bytes, bytes }
   const charset = /charset="?([\w-]+)/.exec(rest.join(';'))?.[1] ?? 'utf-8'
-  if (charset !== 'utf-8' && charset !== 'utf8' && charset !== 'us-ascii') {
+  const isSameInUtf8 = ASCII_SUPERSETS.test(charset) && isAscii(bytes)
+  if (charset !== 'utf-8' && charset !== 'utf8' && charset !== 'us-ascii' && !isSameInUtf8) {
     throw new HttpProblem(415, `text must be in UTF-8, not in ${charset}`)
   }
   if (isUtf8(bytes)) return { kind: ValueKind.text, bytes }
