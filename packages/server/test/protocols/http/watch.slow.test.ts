@@ -67,6 +67,22 @@ describe('http: watch', () => {
     })
   })
 
+  test('http: a browser reconnects to a URL with from: it resumes from its last event', async () => {
+    await withCluster({ ...three, nodes: 1 }, async (cluster) => {
+      const watch = async (query: string, headers = {}) =>
+        linesOf(await ask(cluster, 'GET', `/v1/watch?timeout=21s${query}`, { headers })) as {
+          id?: string
+          key?: string
+        }[]
+      const from = `&from=${(await watch(''))[0]!.id}`
+      await ask(cluster, 'PUT', '/v1/keys/seen', { body: 'x' })
+      const last = (await watch(from)).at(-1)!.id
+      await ask(cluster, 'PUT', '/v1/keys/new', { body: 'x' })
+      const again = await watch(from, { 'Last-Event-ID': last })
+      expect(again.flatMap(({ key }) => key ?? [])).toEqual(['new'])
+    })
+  })
+
   test('http: an id of version 0.1: the watch resumes from it', async () => {
     await withCluster(three, async (cluster) => {
       const asBefore = jest

@@ -78,7 +78,7 @@ export function watchRoutes({ node }: HttpServices, cql: CqlLoader): readonly Ro
       json: JSON_FORM,
       timeout: { type: 'duration', doc: 'Ends after this time. Default: never.' },
     },
-    headers: { 'Last-Event-ID': 'The same as the parameter from. Browsers send it automatically.' },
+    headers: { 'Last-Event-ID': 'Overrides the parameter from. Browsers send it automatically.' },
     answers: {
       200: {
         doc: 'Server-sent events if the client accepts them, otherwise one line of JSON for each event.',
@@ -86,7 +86,9 @@ export function watchRoutes({ node }: HttpServices, cql: CqlLoader): readonly Ro
       },
     },
     async run(exchange, parameters) {
-      const { key, prefix, from = exchange.header('last-event-id'), timeout } = parameters
+      const { key, prefix, timeout } = parameters
+      // A browser reconnects with its first URL, so the header is newer than the parameter.
+      const from = exchange.header('last-event-id') || parameters.from
       if (parameters.table !== undefined) {
         if ((key ?? prefix ?? parameters.values ?? parameters.json) !== undefined) {
           throw new HttpProblem(
