@@ -6,6 +6,7 @@ import {
   EVERY_KEYSPACE,
   EVERY_KEYSPACE_NAME,
   endOfToken,
+  expiryOfTokenId,
   formatDuration,
   isBrowserToken,
   isHttpToken,
@@ -336,14 +337,22 @@ export class AccessControl implements LoginOwner {
     this.judgeAgain(() => true)
   }
 
-  /** Call this once a second. It ends logins whose token or certificate is no longer valid. */
+  /** Call this once a second. It ends logins whose token, session or certificate is no longer valid. */
   tick(): void {
     this.audit.tick()
     if (this.followers.size === 0) return
     const { nowMs } = this
     const hasLapsed = ({ principal, origin, expiresAtMs }: Login) =>
       principal.method === 'certificate' ? !this.hasCertificate(origin) : expiresAtMs <= nowMs
-    this.judgeAgain((login) => login.ended === undefined && hasLapsed(login))
+    this.judgeAgain(
+      (login) => login.ended === undefined && (hasLapsed(login) || this.isSessionOver(login)),
+    )
+  }
+
+  /** Whether the session of a `cassio1.` cookie has expired. Such tokens go by the wall clock. */
+  private isSessionOver({ principal }: Login): boolean {
+    const id = 'fixed' in principal ? principal.sessionId : undefined
+    return id !== undefined && expiryOfTokenId(id) <= this.parts.ports.clock.wallMs()
   }
 
   /** Keeps a login current until the returned function is called: see `Login.follow`. */
@@ -368,6 +377,7 @@ export class AccessControl implements LoginOwner {
   private judge(login: Login): void {
     if (login.principal.method === 'certificate')
       login.ended ??= this.refuseCertificate(login.origin)
+    if (this.isSessionOver(login)) login.update("the browser's session has expired")
     login.update(this.directory.judge(login.principal, login.origin, this.nowMs))
     login.quota = this.quotas.find(login.user)
   }

@@ -106,6 +106,26 @@ describe('http: logout', () => {
       for (const each of tokens) expect(await isAccepted(send, bearer(each))).toBe(true)
     }))
 
+  test('logout: the session expires during a watch: the watch ends, whatever the login', () =>
+    withUsers(USERS, async (send, cluster) => {
+      const watches = []
+      for (const login of [{ user: 'ryan', password: PASSWORD }, { secret: SECRET }]) {
+        const head = `Host: node\r\nCookie: ${(await logIn(send, login)).Cookie}`
+        const watch = await WireClient.dial(cluster.simulation, cluster.contactPoints[0]!)
+        watch.write(Buffer.from(`GET /v1/watch?prefix=a HTTP/1.1\r\n${head}\r\n\r\n`))
+        watches.push(watch)
+      }
+      await cluster.advance(500)
+      cluster.skewClock(0, 13 * HOUR_MS)
+      await cluster.advance(20_000)
+      await send(ROOT, 'PUT /v1/keys/a-late', 'x')
+      await cluster.advance(1_000)
+      for (const { text } of watches) {
+        expect(text).not.toContain('a-late')
+        expect(text).toMatch(/"event":"error".*has expired/)
+      }
+    }))
+
   test('logout: feature level 0: cookies have the forms that earlier releases read', () =>
     withUsers(
       USERS,
