@@ -1,4 +1,5 @@
 import type {
+  AutomaticChange,
   DatacenterStatus,
   MachineStatus,
   MemberStatus,
@@ -14,7 +15,11 @@ export interface Summary {
   readonly title: string
   /** What the cluster's state means for requests, if that is not obvious. */
   readonly detail?: string
+  /** The problems that the nodes report, and the changes of members that begin automatically. */
+  readonly notes: readonly string[]
 }
+
+type Headline = Omit<Summary, 'notes'>
 
 /** A machine with lanes, or a node of a cluster without lanes. */
 export type Machine = MemberStatus & Partial<MachineStatus>
@@ -31,8 +36,37 @@ export function machinesIn({ machines, members }: NodeStatus): readonly Machine[
   return machines ?? members
 }
 
-/** Describes the cluster's state in a sentence or two, as the answering node sees it. Pure. */
+/** Describes the cluster's state and all its problems, as the answering node sees them. Pure. */
 export function summarise(status: NodeStatus): Summary {
+  const { problems = [], automaticChanges = [] } = status
+  const headline = headlineOf(status)
+  const notes = [...describeProblems(problems), ...automaticChanges.map(describeChange)]
+  const needsCare = problems.length > 0 || automaticChanges.some(({ inMs }) => inMs === null)
+  const tone = headline.tone === 'good' && needsCare ? 'warn' : headline.tone
+  return { ...headline, tone: hasQuorum(status) ? tone : 'bad', notes }
+}
+
+function hasQuorum({ problems = [] }: NodeStatus): boolean {
+  return problems.every(({ kind }) => kind !== 'no-quorum')
+}
+
+/** Problems with the same advice share a note. */
+function describeProblems(problems: readonly Problem[]): string[] {
+  return [...new Set(problems.map(({ advice }) => advice))].map((advice) => {
+    const facts = problems
+      .filter((each) => each.advice === advice)
+      .map(({ node, message }) => `${node || 'The cluster'}: ${message}.`)
+    return [...facts, advice].join(' ')
+  })
+}
+
+function describeChange({ action, nodes, inMs, obstacle }: AutomaticChange): string {
+  const change = `${action} ${nodes.join(', ')}`
+  if (inMs === null) return `The cluster cannot ${change} automatically: ${obstacle}`
+  return `The cluster will ${change} in ${formatSpan(inMs)}.`
+}
+
+function headlineOf(status: NodeStatus): Headline {
   const { missing, move, replicationFactor } = status
   const members = machinesIn(status)
   const noun = status.machines ? 'machine' : 'node'
@@ -50,7 +84,7 @@ export function summarise(status: NodeStatus): Summary {
     const title = `${lost.length} of ${plural(members.length, noun)} ${verb} not answer${extent}`
     if (status.datacenters) return { title, ...effectOfLoss(status, status.datacenters) }
     const replicas = Math.min(replicationFactor, members.length)
-    const keepsMajority = lost.length <= Math.floor((replicas - 1) / 2)
+    const keepsMajority = hasQuorum(status) && lost.length <= Math.floor((replicas - 1) / 2)
     return {
       tone: keepsMajority ? 'warn' : 'bad',
       title,
@@ -61,51 +95,23 @@ export function summarise(status: NodeStatus): Summary {
   }
   const all =
     members.length === 1 ? `The only ${noun} is up` : `All ${members.length} ${noun}s are up`
-  if (status.restore !== undefined) {
-    const percent = Math.floor(status.restore.done * 100)
-    const detail = `A restore is at ${percent}%: the data is incomplete until it has ended.`
-    return { tone: 'warn', title: all, detail }
-  }
-  const slow = (status.problems ?? []).filter(({ kind }) => kind in SLOW)
-  if (slow.length > 0) {
-    const facts = slow.map(({ node, message }) => `${node}: ${message}.`)
-    const detail = [...facts, ...new Set(slow.map(({ advice }) => advice))].join(' ')
-    return { tone: 'warn', title: all, detail }
-  }
-  const majority = status.problems?.find(({ kind }) => kind === 'host-majority')
-  if (majority !== undefined) {
-    return { tone: 'warn', title: all, detail: `Warning: ${majority.message}. ${majority.advice}` }
-  }
-  const late = (status.backups ?? []).filter(({ isLate }) => isLate).map(({ to }) => to)
-  if (late.length > 0) {
-    return { tone: 'warn', title: all, detail: `Backups to ${late.join(' and ')} are late.` }
-  }
-  const incomplete = (status.backups ?? []).find(({ gaps }) => gaps !== undefined)
-  if (incomplete !== undefined) {
-    return {
-      tone: 'warn',
-      title: all,
-      detail: `The last backup to ${incomplete.to} is incomplete.`,
-    }
-  }
   if (move === null || move === undefined) return { tone: 'good', title: all }
   return { tone: 'good', title: all, detail: 'Data is moving between them.' }
 }
 
 /** Describes what lost nodes mean for QUORUM, and for the majority within each datacenter. */
 function effectOfLoss(
-  { problems = [] }: NodeStatus,
+  status: NodeStatus,
   datacenters: readonly DatacenterStatus[],
-): Omit<Summary, 'title'> {
+): Omit<Headline, 'title'> {
   const weak = datacenters.filter(({ partitions }) => partitions.unavailable > 0)
-  const hasQuorum = problems.every(({ kind }) => kind !== 'no-quorum')
   const names = weak.map(({ name }) => name).join(' and ')
   const local =
     weak.length === 0
       ? 'Each key still has a majority of its replicas in each datacenter.'
       : `Keys lack a majority of their replicas in ${names}.`
-  const detail = `${local} Reads and writes at QUORUM ${hasQuorum ? 'still work' : 'fail'}.`
-  return { tone: hasQuorum && weak.length === 0 ? 'warn' : 'bad', detail }
+  const detail = `${local} Reads and writes at QUORUM ${hasQuorum(status) ? 'still work' : 'fail'}.`
+  return { tone: weak.length === 0 ? 'warn' : 'bad', detail }
 }
 
 /** How many replicas each key of the default keyspace has, such as '3' or '3 + 2'. Pure. */

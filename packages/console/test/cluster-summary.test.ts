@@ -20,7 +20,7 @@ describe('console: summary', () => {
     expect(summarise(statusOf(['alive', 'alive', 'alive'], { problems } as never))).toEqual({
       tone: 'warn',
       title: 'All 3 nodes are up',
-      detail: 'a:1: its link is slow. b:1: its link is slow. Check it.',
+      notes: ['a:1: its link is slow. b:1: its link is slow. Check it.'],
     })
   })
 
@@ -74,17 +74,19 @@ describe('console: summary', () => {
     expect(summarise(statusOf(states))).toMatchObject({ tone, title })
   })
 
-  test('summary: a late backup or an unfinished restore: warns, and shows the newest age', () => {
+  test('summary: backups to two repositories: shows the newest age', () => {
     const late = { to: '/a', takenAtMs: 1, ageMs: 7_200_000, everyMs: 60_000, isLate: true }
     const backups = [late, { ...late, to: '/b', ageMs: 120_000, isLate: false }]
-    expect(summarise(statusOf(['alive'], { backups }))).toMatchObject({
-      tone: 'warn',
-      detail: 'Backups to /a are late.',
-    })
     expect(lastBackupOf({ backups })).toMatch(/^2 min.* ago$/)
     expect(lastBackupOf({})).toBe('None')
-    const restore = { from: '/a', point: 'p', done: 0.4, sinceMs: 1, silentMs: 1 }
-    expect(summarise(statusOf(['alive'], { restore })).detail).toMatch(/^A restore is at 40%/)
+  })
+
+  test('summary: a node will be added automatically: says when, and does not warn', () => {
+    const automaticChanges = [{ action: 'add', nodes: ['a:1'], inMs: 4_200 }] as const
+    expect(summarise(statusOf(['alive'], { automaticChanges }))).toMatchObject({
+      tone: 'good',
+      notes: ['The cluster will add a:1 in 4 s.'],
+    })
   })
 
   test('summary: before the cluster has formed: names the missing nodes', () => {

@@ -28,15 +28,21 @@ export function ClusterView({ status, traffic, theme, onKey }: ClusterViewProps)
   if (answer === undefined) {
     return problem === undefined ? <p>Asking the node…</p> : <ProblemNote problem={problem} />
   }
-  const { tone, title, detail } = summarise(answer)
+  const { tone, title, detail, notes } = summarise(answer)
   const dataBytes = answer.members.reduce((sum, { load }) => sum + (load?.cellBytes ?? 0), 0)
   return (
     <>
       {problem === undefined ? (
-        <div class={`summary ${tone}`} role="status">
-          <h1>{title}</h1>
-          {detail !== undefined && <p>{detail}</p>}
-        </div>
+        <>
+          <div class={`summary ${tone}`} role="status">
+            <h1>{title}</h1>
+            {detail !== undefined && <p>{detail}</p>}
+          </div>
+          {/* The notes are no status: a countdown would be read out at each change. */}
+          {notes.map((note) => (
+            <p key={note}>{note}</p>
+          ))}
+        </>
       ) : (
         <>
           <h1>The last known state</h1>
