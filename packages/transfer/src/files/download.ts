@@ -2,6 +2,7 @@ import { createHash, type Hash } from 'node:crypto'
 import { constants } from 'node:fs'
 import { type FileHandle, open, stat } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
+import { addAbortSignal } from 'node:stream'
 import type { FileContent, FileInfo } from '@cassiopeia/client'
 import { isFileAt, PRIVATE_FILE, renameFile } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
@@ -123,7 +124,10 @@ function partPathOf(path: string, key: string): string {
 
 export type Write = (part: Buffer) => Promise<void>
 
-/** @param onBytes Called with the number of bytes of the file that have been copied. */
+/**
+ * Copies a file's content. Returns early if `signal` fires, even while the nodes send nothing.
+ * @param onBytes Called with the number of bytes of the file that have been copied.
+ */
 export async function copyFile(
   file: FileContent | undefined,
   from: number,
@@ -135,11 +139,14 @@ export async function copyFile(
     throw new CassioError('CASSIO_REFUSED', 'the file was deleted in the meantime')
   }
   let bytes = from
-  for await (const part of file.content) {
-    if (signal.aborted) return
-    await write(part)
-    bytes += part.length
-    onBytes(bytes)
+  try {
+    for await (const part of addAbortSignal(signal, file.content)) {
+      await write(part)
+      bytes += part.length
+      onBytes(bytes)
+    }
+  } catch (error) {
+    if (!signal.aborted) throw error
   }
 }
 
@@ -156,7 +163,7 @@ export async function saveFile(
 ): Promise<boolean> {
   const target = await PartFile.open(await inspectOutput(resolve(folder, key)), key)
   try {
-    const content = await client.files.get(key, { start: target.bytes })
+    const content = await client.files.get(key, { start: Math.min(target.bytes, size) })
     let reported = 0
     const report = (bytes: number) => {
       onBytes(bytes - reported)
@@ -164,7 +171,7 @@ export async function saveFile(
     }
     report(target.bytes)
     await copyFile(content, target.bytes, signal, (part) => target.write(part), report)
-    if (target.bytes === size) await target.finish()
+    if (target.bytes >= size) await target.finish()
     return true
   } catch (error) {
     if ((await client.files.info(key)) !== undefined) throw error

@@ -2,7 +2,7 @@ import { open } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import type { FileInfo, FilePutOptions } from '@cassiopeia/client'
 import { makePrivateDirectory } from '@cassiopeia/env'
-import { invalid } from '@cassiopeia/protocol'
+import { CassioError, invalid } from '@cassiopeia/protocol'
 import {
   checkLocalPath,
   copyEach,
@@ -102,7 +102,8 @@ export async function runFetch(call: VerbCall): Promise<VerbOutcome> {
   const progress = new FileProgress(call, file.size)
   const signal = transferSignal(call)
   const copyFrom = async (start: number, write: Write) => {
-    const content = await client.files.get(file.key, { start })
+    // A damaged .part file may be too long. `finish` deletes it then.
+    const content = await client.files.get(file.key, { start: Math.min(start, file.size) })
     await copyFile(content, start, signal, write, (bytes) => progress.update(bytes))
   }
   if (isPipe) {
@@ -177,7 +178,7 @@ async function fetchToStream(path: string, copyTo: (write: Write) => Promise<voi
 
 /**
  * `cassio files --save FOLDER`: copies all files, each named by its key. Files that the folder
- * already has are skipped.
+ * already has are skipped. A damaged file fails the command, but only after the others are saved.
  */
 export async function runSaveFiles(call: VerbCall, folder: string): Promise<VerbOutcome> {
   checkLocalPath(folder)
@@ -201,10 +202,16 @@ export async function runSaveFiles(call: VerbCall, folder: string): Promise<Verb
   const progress = new FileProgress(call, missingBytes)
   let copied = 0
   let added = 0
+  const damaged = new Map<string, CassioError>()
+  const onBytes = (bytes: number) => {
+    copied += bytes
+    progress.update(copied)
+  }
   const save = async (file: FileInfo) => {
-    const found = await saveFile(client, file, folder, signal, (bytes) => {
-      copied += bytes
-      progress.update(copied)
+    const found = await saveFile(client, file, folder, signal, onBytes).catch((error) => {
+      if (!(error instanceof CassioError) || error.code !== 'CASSIO_CORRUPT') throw error
+      damaged.set(file.key, error)
+      return false
     })
     if (found) added += 1
     else files.delete(file.key)
@@ -218,6 +225,7 @@ export async function runSaveFiles(call: VerbCall, folder: string): Promise<Verb
   const others = filesOfOtherClusters(earlier, files, clusterId)
   const own = Array.from(files.values(), (file) => ({ ...file, clusterId }))
   await saveFileList(folder, [...own, ...others])
+  if (damaged.size > 0) throw notSaved(call, damaged)
   const { elapsedMs } = progress
   const all = files.size
   const text = `${renderFiles(all)} in ${folder}: ${added} new (${formatBytes(copied)}) in ${formatDuration(elapsedMs)}`
@@ -228,6 +236,17 @@ export async function runSaveFiles(call: VerbCall, folder: string): Promise<Verb
     call.note(`The list keeps ${others.length} more from another cluster. To store them: ${load}`)
   }
   return 'found'
+}
+
+/** Names each damaged file, and returns the error to throw. */
+function notSaved({ note }: VerbCall, damaged: ReadonlyMap<string, CassioError>): CassioError {
+  const [first, ...rest] = Array.from(damaged, ([key, { message, advice }]) => ({
+    message: `${key} was not saved: ${message}`,
+    advice,
+  }))
+  for (const { message } of rest) note(message)
+  const { message, advice } = first!
+  return new CassioError('CASSIO_CORRUPT', `${message}; all intact files were saved`, { advice })
 }
 
 interface MissingFile {

@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { CassioClient } from '@cassiopeia/client'
 import { startCluster } from '@cassiopeia/server'
 import { CLIENT_DEADLINES } from '../../../../../test/integration/world'
+import { collect } from '../../../../kv/test/node/support'
 import { runLine } from './run-line'
 
 const keyOf = (bytes: Buffer) => createHash('sha256').update(bytes).digest('hex')
@@ -169,6 +170,43 @@ describe('transfer: files to a folder and back', () => {
     expect(readdirSync(folder)).toHaveLength(3)
     expect(readFileSync(list(), 'utf8').trim().split('\n')).toHaveLength(2)
   })
+
+  test('save: a damaged file is named, and all others are saved and can be loaded', async () => {
+    const prefix = Buffer.from('\xff\0cassiopeia-files\0c', 'latin1')
+    const chunks = await collect(client.keys({ prefix, keyEncoding: 'buffer' }))
+    for (const chunk of chunks) await client.del(chunk)
+    await expect(run('files --save @')).rejects.toMatchObject({
+      code: 'CASSIO_CORRUPT',
+      message: expect.stringContaining(keyOf(large)),
+    })
+    await empty()
+    expect(await said('files --load @')).toMatchObject({ files: 2, stored: 2 })
+  })
+
+  test.each(['files --save @', `fetch ${keyOf(small)} --output @/${keyOf(small)}`])(
+    '%s: a partial file that is too long is deleted, and the repeat succeeds',
+    async (line) => {
+      const path = join(folder, keyOf(small))
+      writeFileSync(`${path}.${keyOf(small).slice(0, 16)}.part`, 'small, and more')
+      await expect(run(line)).rejects.toMatchObject({ code: 'CASSIO_CORRUPT' })
+      await run(line)
+      expect(readFileSync(path)).toEqual(small)
+    },
+  )
+
+  test.each(['files --save @', `fetch ${keyOf(large)}`])(
+    '%s: is interrupted while the nodes send nothing',
+    async (line) => {
+      const aborter = new AbortController()
+      const get = jest.spyOn(client.files, 'get').mockImplementationOnce(async (...call) => {
+        const file = (await client.files.get(...call))!
+        file.content._read = () => aborter.abort()
+        return file
+      })
+      await expect(run(line, aborter.signal)).rejects.toMatchObject({ code: 'CASSIO_ABORTED' })
+      get.mockRestore()
+    },
+  )
 
   test('no files: an empty list; no list: advice; --save with --load: refused', async () => {
     await empty()
