@@ -34,12 +34,16 @@ import { Waves } from './waves'
 
 /** Scanning a row costs about as much as walking this many postings. */
 const ROW_POSTINGS = 8
+/** A larger row counts as several in a scan. */
+const ROW_BYTES = 1024
 /** A look-up walks at most this many postings of a range, which takes about a second. */
 const BUDGET_MAX = 2 ** 20
 /** Beside an equality, a larger range costs more than the rows of one answer that it could save. */
 const EQUALITY_BUDGET_MAX = 2 ** 14
 /** Reading a candidate by its key costs about as much as scanning this many rows. */
 const CANDIDATE_ROWS = 4
+/** A candidate's request and answer cost about this many bytes beside its row. */
+const CANDIDATE_BYTES = 256
 /** A node's own store answers without a turn of the event loop, so the reader pauses itself. */
 const TURN_READS = 256
 
@@ -54,6 +58,8 @@ const TURN_READS = 256
  *    costs only a few times as much as the cheaper of the two ways.
  * 4. A scan needs far fewer round trips than waves do. So try one after many reads, and go on
  *    scanning while the candidates are dense. Otherwise double the reads before the next trial.
+ *    The rows between the candidates may be large, so the first trial is short, and all end once
+ *    a scan costs far more bytes than waves do.
  *
  * A page may have up to twice `rowsMax` rows, so that it need not end within a CQL partition.
  * Order and cursors are those of a scan, so a query may change between both ways at any row.
@@ -70,10 +76,14 @@ export class IndexedReader implements TableReader {
   private reads = 0
   /** Step 3. It is infinite if no index is built. */
   private rowsToScan = 0
+  /** Step 3. The first scan reads no more rows than the query wants, because they may be large. */
+  private scanRowsMax: number
   private isLarge = false
   /** Step 4. The reads of all waves, and their number at which a scan is tried. */
   private allReads = 0
   private trialReads: number
+  private allBytes = 0
+  private hasTried = false
   /** Step 4. The last scan has paid if it has left at most this many candidates in the queue. */
   private leftMax = Infinity
 
@@ -88,6 +98,7 @@ export class IndexedReader implements TableReader {
     this.hasEquality = !prepared[0]!.isRange
     this.budget = indexes.firstBudget * (this.hasEquality ? 1 : ROW_POSTINGS)
     this.trialReads = CANDIDATE_ROWS * indexes.firstBudget
+    this.scanRowsMax = limit
     this.waves = new Waves(execution, limit)
   }
 
@@ -140,7 +151,9 @@ export class IndexedReader implements TableReader {
       const after = read.after.toString('latin1')
       this.skipTo((read.skipsPartition ? partitionOfCandidate(after) : after) + BEHIND_SUFFIX)
     }
-    if (this.queue.length > this.leftMax) this.trialReads = 2 * this.allReads
+    if (this.queue.length > this.leftMax) {
+      this.trialReads = Math.max(this.trialReads, 2 * this.allReads)
+    }
     this.leftMax = Infinity
     for (let round = 0; this.queue.length > 0 || this.frontier < to; round += 1) {
       if (round > 1) execution.onProgress?.()
@@ -153,10 +166,17 @@ export class IndexedReader implements TableReader {
         // A token may have several partitions.
         if (isOnePartition && isWholeToken(first)) return scan(read)
         if (this.allReads >= this.trialReads && this.queue.length >= this.indexes.firstBudget) {
-          const rowsMax = Math.min(read.rowsMax, CANDIDATE_ROWS * this.queue.length)
+          const wanted = this.hasTried
+            ? CANDIDATE_ROWS * this.queue.length
+            : this.indexes.firstBudget / 2
+          const rowsMax = Math.min(read.rowsMax, Math.ceil(wanted))
+          this.hasTried = true
           this.leftMax = this.queue.length - rowsMax / CANDIDATE_ROWS
           try {
-            return await scan({ ...read, rowsMax, lowest: tokenOfCandidate(first) })
+            const page = await scan({ ...read, rowsMax, lowest: tokenOfCandidate(first) })
+            const candidateBytes = CANDIDATE_BYTES + this.allBytes / this.allReads
+            if (page.bytes / rowsMax > CANDIDATE_ROWS * candidateBytes) this.trialReads = Infinity
+            return page
           } catch (error) {
             if (!(error instanceof CqlError) || error.code !== CqlErrorCode.invalid) throw error
             // A row is too large, but may be no candidate. The snapshot has dropped its cells.
@@ -172,9 +192,12 @@ export class IndexedReader implements TableReader {
       // Only a read yields a cursor, at which a late page can end.
       if (round > 1 && execution.isLate?.()) this.rowsToScan ||= 1
       if (this.rowsToScan > 0 && this.queue.length === 0) {
-        const rowsMax = Math.min(read.rowsMax, this.rowsToScan)
-        this.rowsToScan -= rowsMax
-        return scan({ ...read, rowsMax, lowest: tokenOfCandidate(this.frontier) })
+        const rowsMax = Math.min(read.rowsMax, this.rowsToScan, this.scanRowsMax)
+        this.scanRowsMax = Infinity
+        const page = await scan({ ...read, rowsMax, lowest: tokenOfCandidate(this.frontier) })
+        const cost = Math.max(rowsMax, Math.floor(page.bytes / ROW_BYTES))
+        this.rowsToScan = Math.max(0, this.rowsToScan - cost)
+        return page
       }
       await this.ask(read, to)
     }
@@ -228,6 +251,7 @@ export class IndexedReader implements TableReader {
     })
     if (pages === undefined) return undefined
     const bytes = pages.reduce((sum, page) => sum + page.bytes, 0)
+    this.allBytes += bytes
     const partitions: PartitionRows[] = []
     for (const page of pages) {
       partitions.push(...page.partitions)
