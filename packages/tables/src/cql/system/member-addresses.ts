@@ -23,6 +23,8 @@ export interface AddressPorts {
 /** Finds the IP addresses of members, whose addresses in the cluster map may have host names. */
 export class MemberAddresses {
   private found = new Map<string, Buffer>()
+  /** For each IP address and port, the address in the map of the host that `locate` gave it to. */
+  private owners = new Map<string, string>()
   private asked: readonly string[] = []
   private lookedUpMs = Number.NEGATIVE_INFINITY
   /** Set during a look-up. It settles when drivers should wait no longer. */
@@ -39,7 +41,8 @@ export class MemberAddresses {
 
   /**
    * Returns the hosts that have an address, with that address. The last address of a stopped pod
-   * may have been given to another one, and then belongs only to that.
+   * may have been given to another one. It then belongs only to that, also if the first pod returns
+   * before the name server knows its new address.
    */
   locate(hosts: readonly DriverHost[]): [DriverHost, MemberAddress][] {
     const found = hosts.flatMap((host): [DriverHost, MemberAddress][] => {
@@ -47,8 +50,11 @@ export class MemberAddresses {
       return address === undefined ? [] : [[host, address]]
     })
     const keyOf = ({ ip, port }: MemberAddress) => `${ip.toString('hex')}:${port}`
-    const used = new Set(found.filter(([host]) => host.isLive).map(([, at]) => keyOf(at)))
-    return found.filter(([host, at]) => host.isLive || !used.has(keyOf(at)))
+    const rankOf = ([host, at]: [DriverHost, MemberAddress]) =>
+      2 * Number(host.isLive) + Number(this.owners.get(keyOf(at)) === host.address)
+    const bestLast = found.toSorted((a, b) => rankOf(a) - rankOf(b))
+    this.owners = new Map(bestLast.map(([host, at]) => [keyOf(at), host.address]))
+    return found.filter(([host, at]) => this.owners.get(keyOf(at)) === host.address)
   }
 
   /** Looks up the host names of these members, unless that has just been done. Never rejects. */
