@@ -1,7 +1,7 @@
 import type { Connection } from '@cassiopeia/env'
-import { type InboundConnection, type NodeContext, shareRuns } from '@cassiopeia/kv'
+import type { InboundConnection, NodeContext } from '@cassiopeia/kv'
 import type { CassioError } from '@cassiopeia/protocol'
-import { catchUp } from '../schema/schema-catch-up'
+import { CatchUps } from '../schema/schema-catch-up'
 import type { TablePart, TableService } from '../table-service'
 import { connectionErrorOf, stoppingError } from './client-errors'
 import { ClusterEvents } from './cluster-events'
@@ -38,13 +38,14 @@ export class CqlGateway implements SessionContext, TablePart {
   readonly system: Readonly<Record<HostKind, SystemRows>>
   readonly events: Readonly<Record<HostKind, ClusterEvents>>
   statements = 0
-  readonly catchUp: () => Promise<void> = shareRuns(() => catchUp(this.tables.parts))
+  readonly catchUps: CatchUps
   private readonly compression: CompressionBudget
 
   constructor(readonly tables: TableService) {
     const { node } = tables.parts
     const addresses = new MemberAddresses(node.transport)
     this.node = node
+    this.catchUps = new CatchUps(tables.parts)
     this.prepared = new PreparedStatements(node.settings.memory.totalBytes)
     this.paged = new PagedLists(node.settings.memory.rows.lists)
     const { time, random } = node.transport
@@ -83,6 +84,7 @@ export class CqlGateway implements SessionContext, TablePart {
 
   tick(nowMs: number): void {
     this.paged.tick(nowMs)
+    this.catchUps.tick(nowMs)
     for (const events of Object.values(this.events)) events.check()
   }
 

@@ -1,6 +1,5 @@
 import {
   describeSchema,
-  type Execution,
   encodeRows,
   encodeSchemaChange,
   encodeSetKeyspace,
@@ -11,11 +10,10 @@ import {
   type ReplyTo,
 } from '@cassiopeia/cql'
 import { invariant } from '@cassiopeia/protocol'
-import { catchUp } from '../schema/schema-catch-up'
 import { checkSchemaStatement, describeStatement } from '../schema/statement-grants'
 import type { ClientStatement } from './prepared-statements'
 import { RoleRequest } from './role-request'
-import type { StatementContext, StatementSession } from './statement-context'
+import type { LeaderExecution, StatementContext, StatementSession } from './statement-context'
 import { rangeOwners } from './system/range-owners'
 import { clusterNameOf } from './system/system-rows'
 
@@ -24,7 +22,7 @@ export async function runOther(
   context: StatementContext,
   session: StatementSession,
   { parsed: { statement }, keyspace }: ClientStatement,
-  request: Execution & ReplyTo,
+  request: LeaderExecution & ReplyTo,
 ): Promise<Buffer> {
   invariant(!isRowStatement(statement), 'statements on rows have plans')
   const { node, tables } = context
@@ -34,28 +32,28 @@ export async function runOther(
   }
   if (statement.kind === 'use') {
     const name = statement.keyspace
-    if (!tables.schema.current.hasKeyspace(name)) await catchUp(tables.parts)
     if (!tables.schema.current.hasKeyspace(name)) throw invalid(`Keyspace '${name}' does not exist`)
     session.keyspace = name
     return encodeSetKeyspace(request, name)
   }
   if (statement.kind === 'describe') {
     const clusterName = clusterNameOf(node.view.map)
-    const describe = async () =>
-      describeSchema(statement, tables.schema.current, {
-        keyspace,
-        clusterName,
-        rangeOwnership: ({ id }) => rangeOwners(node.view, id, (message) => request.warn(message)),
-      })
-    const { columns, rows } = await describe().catch(() => catchUp(tables.parts).then(describe))
+    const { columns, rows } = describeSchema(statement, tables.schema.current, {
+      keyspace,
+      clusterName,
+      rangeOwnership: ({ id }) => rangeOwners(node.view, id, (message) => request.warn(message)),
+    })
     return encodeRows(request, { columns, rows, pagingState: undefined })
   }
   const check = () =>
     checkSchemaStatement(node, session.login, statement, keyspace, tables.schema.current)
-  if (!check() && !(await catchUp(tables.parts).then(check))) {
-    if (statement.isOptional) return encodeVoid(request)
-    throw invalid(`${describeStatement(statement, keyspace)}: it doesn't exist`)
+  if (!check()) {
+    const what = describeStatement(statement, keyspace)
+    if (!statement.isOptional) throw invalid(`${what}: it doesn't exist`)
+    // `IF EXISTS` turns the refusal into a success.
+    if (!(await context.catchUps.beforeRefusal().then(check))) return encodeVoid(request)
   }
+  request.onSentToLeader()
   const change = await tables.schema.change(statement, keyspace, request, session.login)
   return change === undefined ? encodeVoid(request) : encodeSchemaChange(request, change)
 }

@@ -11,7 +11,6 @@ import {
   CqlLevel,
   type CqlType,
   type DataResource,
-  type Execution,
   invalid,
   isSystemKeyspace,
   keyspaceOf,
@@ -31,9 +30,8 @@ import {
   roleNamesIn,
   type UserRule,
 } from '@cassiopeia/protocol'
-import { catchUp } from '../schema/schema-catch-up'
 import { NOT_BEGUN } from './client-errors'
-import { errorFor, type StatementContext } from './statement-context'
+import { errorFor, type LeaderExecution, type StatementContext } from './statement-context'
 import {
   AUTH_KEYSPACE,
   describeResource,
@@ -68,7 +66,7 @@ export class RoleRequest {
     private readonly login: Login,
     /** The keyspace of the connection. */
     private readonly keyspace: string | undefined,
-    private readonly execution: Pick<Execution, 'deadlineMs' | 'warn'>,
+    private readonly execution: LeaderExecution,
   ) {}
 
   /** @returns undefined for a change. As in Cassandra, an empty list has no result either. */
@@ -84,8 +82,9 @@ export class RoleRequest {
     if (statement.kind === 'listPermissions') return this.listPermissions(statement)
     if ('isRecursive' in statement) return this.listRoles(statement)
     const onConflict = 'isOptional' in statement && statement.isOptional ? 'skip' : 'refuse'
-    const edit = { ...(await this.editOf(statement)), onConflict }
+    const edit = { ...this.editOf(statement), onConflict }
     const deadlineMs = Math.min(execution.deadlineMs, node.nowMs() + LEADER_WAIT_MS)
+    execution.onSentToLeader()
     const { pending } = (await node.call('access', edit, deadlineMs, login).catch((error) => {
       throw errorFor(context, error, AS_WRITE)
     })) as AccessAnswer
@@ -111,7 +110,7 @@ export class RoleRequest {
     return role === undefined ? kind !== 'listPermissions' : this.isOwn(role)
   }
 
-  private async editOf(statement: Change): Promise<AccessEdit> {
+  private editOf(statement: Change): AccessEdit {
     const name = statement.role
     switch (statement.kind) {
       case 'createRole':
@@ -132,15 +131,15 @@ export class RoleRequest {
         return { do: 'change-user', name, rules: [rule] }
       }
       default:
-        return { do: 'change-user', name, rules: await this.permissionRules(statement) }
+        return { do: 'change-user', name, rules: this.permissionRules(statement) }
     }
   }
 
-  private async permissionRules(
+  private permissionRules(
     statement: Extract<Change, { readonly resource: DataResource }>,
-  ): Promise<UserRule[]> {
+  ): UserRule[] {
     const { kind, permissions, isAll, role } = statement
-    const resource = await this.resolve(statement.resource, kind === 'revoke')
+    const resource = this.resolve(statement.resource, kind === 'revoke')
     const { keyspace = EVERY_KEYSPACE_NAME, table = '' } = resource
     if (isSystemKeyspace(keyspace)) {
       const isReading = kind === 'grant' && permissions.every((each) => each === 'select')
@@ -180,7 +179,7 @@ export class RoleRequest {
    * Adds the connection's keyspace, and checks that the resource exists.
    * @param mayBeDropped Whether to accept a dropped table for which a role still has a grant.
    */
-  private async resolve(given: DataResource, mayBeDropped: boolean): Promise<DataResource> {
+  private resolve(given: DataResource, mayBeDropped: boolean): DataResource {
     const { tables } = this.context
     const { table } = given
     if (given.keyspace === undefined && table === undefined) return given
@@ -191,7 +190,6 @@ export class RoleRequest {
       if (found.tables.has(table) || found.views.has(table)) return true
       return mayBeDropped && this.heldOn(resource).length > 0
     }
-    if (!exists()) await catchUp(tables.parts)
     if (!exists()) throw invalid(`Resource ${describeResource(resource)} doesn't exist`)
     return resource
   }
@@ -214,10 +212,10 @@ export class RoleRequest {
   }
 
   /** As in Cassandra, `NORECURSIVE` leaves out the wider resources, but not the member's roles. */
-  private async listPermissions(
+  private listPermissions(
     statement: Extract<Listing, { readonly kind: 'listPermissions' }>,
-  ): Promise<RowsResult | undefined> {
-    const asked = statement.resource && (await this.resolve(statement.resource, true))
+  ): RowsResult | undefined {
+    const asked = statement.resource && this.resolve(statement.resource, true)
     const wider = statement.isRecursive ? [{}, { keyspace: asked?.keyspace }] : []
     const paths = asked && [asked, ...wider].map(pathOf)
     const listing = this.listing()

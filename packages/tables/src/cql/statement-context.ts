@@ -1,7 +1,8 @@
-import { CqlError } from '@cassiopeia/cql'
+import { CqlError, type Execution } from '@cassiopeia/cql'
 import { sleep } from '@cassiopeia/env'
 import type { Login, NodeContext, WaitQueue } from '@cassiopeia/kv'
 import { CassioError, isOfKind } from '@cassiopeia/protocol'
+import type { CatchUps } from '../schema/schema-catch-up'
 import type { TableService } from '../table-service'
 import { clientErrorOf, type FailedRequest, NOT_BEGUN } from './client-errors'
 import type { CqlConnection } from './cql-connection'
@@ -22,11 +23,10 @@ export interface StatementContext {
   readonly prepared: PreparedStatements
   readonly paged: PagedLists
   readonly clock: StatementClock
+  readonly catchUps: CatchUps
   readonly system: Readonly<Record<HostKind, SystemRows>>
   /** The statements that are not answered, also those of closed connections. */
   statements: number
-  /** Like `catchUp` of the schema, but any number of callers cost one request at a time. */
-  catchUp(): Promise<void>
 }
 
 export type StatementConnection = Pick<
@@ -47,6 +47,12 @@ export interface StatementSession {
   keyspace: string | undefined
   /** How many statements are in progress that the `RequestGate` does not limit. */
   ungated: number
+}
+
+/** The execution of a statement that may ask the voters' leader for a change. */
+export interface LeaderExecution extends Execution {
+  /** Call it before the leader is asked. Its refusal is final, because it has the newest map. */
+  onSentToLeader(): void
 }
 
 /** Converts an error for the driver, and logs it if it shows a bug. */

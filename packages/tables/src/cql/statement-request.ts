@@ -3,7 +3,7 @@
  *
  * 1. The user's rate limit.
  * 2. The statements are parsed or looked up, and planned under the node's present schema. A dropped
- *    keyspace fails here. If they do not fit, the node first makes sure that its schema is current.
+ *    keyspace fails here.
  * 3. A statement on users' tables waits at the `RequestGate` while that is closed, and then begins
  *    again at step 2. Other statements do not wait, so that drivers can connect to a busy node.
  *    Before the gate, a scan waits for a callback of its own, and begins again at step 2 too.
@@ -11,6 +11,9 @@
  * 5. The plan is executed, and counted in the node's request times. If it fails because its table
  *    was dropped or truncated meanwhile, the request begins again at step 2. A `SELECT` runs
  *    within the `ReadBudget`, and keeps its share until the connection takes the answer.
+ *
+ * The node may have missed a change of the schema or the users. So it catches up before it refuses
+ * a statement in steps 2 to 5, and before it lists them: see `CatchUps`.
  *
  * On the path of a prepared statement, this object is all that the protocol adds: it is also the
  * plan's `Execution`, the waiter at the gate, and the address of the answer.
@@ -25,7 +28,6 @@ import {
   type CqlRequest,
   type CqlVersion,
   checkTerms,
-  type Execution,
   encodeError,
   encodePrepared,
   encodeRows,
@@ -67,7 +69,12 @@ import { checkUses } from '../schema/statement-grants'
 import { longReadError, NOT_BEGUN, overloaded } from './client-errors'
 import { runOther } from './other-statements'
 import { ClientStatement, hasPassword, PreparedStatement } from './prepared-statements'
-import { errorFor, type StatementContext, type StatementSession } from './statement-context'
+import {
+  errorFor,
+  type LeaderExecution,
+  type StatementContext,
+  type StatementSession,
+} from './statement-context'
 import {
   beginSpan,
   countAtHand,
@@ -102,11 +109,8 @@ const SPACE_CHECK_MS = 10
 /** An EXECUTE within these limits takes microseconds to begin, unless its `Work` is large. */
 const SMALL_BYTES = 512
 const SMALL_TERMS = 64
-/** The refusals of a value that has a column or field which this node may not know yet. */
-const UNKNOWN_PART =
-  /unrecognized column|unknown field|from \d+ parts|extraneous bytes after tuple/i
 
-export class StatementRequest implements Execution, Waiter {
+export class StatementRequest implements LeaderExecution, Waiter {
   readonly version: CqlVersion
   readonly stream: number
   warnings: string[] | undefined
@@ -140,6 +144,8 @@ export class StatementRequest implements Execution, Waiter {
   private doubtedSchema: Schema | undefined
   private hasTtlConfirmation = false
   private hasYielded = false
+  private hasAwaitedMap = false
+  private isSentToLeader = false
 
   constructor(
     protected readonly context: StatementContext,
@@ -221,6 +227,10 @@ export class StatementRequest implements Execution, Waiter {
     this.writeType = 'BATCH'
   }
 
+  onSentToLeader(): void {
+    this.isSentToLeader = true
+  }
+
   warn(message: string): void {
     this.warnings ??= []
     if (this.warnings.at(-1) !== message) this.warnings.push(message)
@@ -292,7 +302,6 @@ export class StatementRequest implements Execution, Waiter {
   /** Steps 2 to 5. */
   private attempt(): void {
     const { context, request, session } = this
-    let isPlanned = false
     this.memory?.close()
     try {
       if (session.connection.closed) throw overloaded(refusalError('late'))
@@ -303,23 +312,19 @@ export class StatementRequest implements Execution, Waiter {
         terms += statement.planFor(schema)?.terms ?? 0
         checkTerms(terms)
       }
-      isPlanned = true
       if (request.kind === 'prepare') {
         this.answerPrepare(schema)
         return
       }
       const plan = request.kind === 'batch' ? this.bindBatch(request, schema) : this.bind(schema)
-      if (plan === undefined) this.runOther()
-      else if (plan.writeType === undefined && plan.uses[0]?.table.isSystem === true) {
-        this.readSystemTable(plan, schema)
+      if (plan === undefined || (plan.writeType === undefined && plan.uses[0]?.table.isSystem)) {
+        this.runOnMap(plan, schema)
       } else if (plan.isScan === true && !this.hasYielded) this.attemptAlone()
       else if (this.hasPassedGate || context.node.coordinator.gate.admits(plainLevelOf(this.level)))
         this.execute(plan)
       else this.wait()
     } catch (error) {
-      const isUnknownName = !isPlanned && (error as CqlError).code === CqlErrorCode.invalid
-      if (!(isUnknownName || needsNewerMap(error)) || !this.mayCatchUp) this.fail(error)
-      else void this.attemptAfterCatchUp()
+      void this.failUnlessBehind(error)
     }
   }
 
@@ -329,11 +334,35 @@ export class StatementRequest implements Execution, Waiter {
     return this.doubtedSchema !== this.schema && this.context.node.nowMs() < this.deadlineMs
   }
 
-  /** The wait does not count as `ungated`, so faulty statements hold up no others. */
-  private async attemptAfterCatchUp(): Promise<void> {
+  /**
+   * Every failed attempt ends here. Before a refusal the node catches up, and the statement begins
+   * again if the schema or the users have changed. The wait does not count as `ungated`, so faulty
+   * statements hold up no others.
+   */
+  private async failUnlessBehind(error: unknown, plan?: Plan): Promise<void> {
+    const { node, tables, catchUps } = this.context
+    const isPassing =
+      isUnapplied(error, 'CASSIO_STALE_MAP') ||
+      (isUnapplied(error, 'CASSIO_UNAVAILABLE') && plan !== undefined && catchUps.hasJustResumed)
+    const mayHelp = (isPassing || isRefusal(error)) && !this.isSentToLeader && this.mayCatchUp
+    if (!mayHelp) return this.fail(error, plan)
+    const { access } = node.access.directory
     this.doubtedSchema = this.schema
-    await this.context.catchUp()
-    this.attempt()
+    this.memory?.close()
+    await catchUps.beforeRefusal()
+    const isSame = tables.schema.current === this.schema && node.access.directory.access === access
+    if (isSame && !isPassing) this.fail(error, plan)
+    else this.attempt()
+  }
+
+  /** Runs a statement that the node answers from its cluster map, or sends to the leader. */
+  private runOnMap(plan: Plan | undefined, schema: Schema): void {
+    const mayWait = !this.hasAwaitedMap && readsCopy(plan, this.statements[0]!)
+    const caughtUp = mayWait ? this.context.catchUps.beforeRead() : undefined
+    this.hasAwaitedMap = true
+    if (caughtUp !== undefined) void caughtUp.then(() => this.attempt())
+    else if (plan === undefined) this.runOther()
+    else this.readSystemTable(plan, schema)
   }
 
   /** @returns true if the statement begins again once its default TTLs are confirmed. */
@@ -503,8 +532,7 @@ export class StatementRequest implements Execution, Waiter {
       (error: unknown) => {
         countEnd(node, plan, this.level, outcomeOfError(error), startedMs)
         if (this.mayBeginAgain(plan, error)) this.attempt()
-        else if (needsNewerMap(error) && this.mayCatchUp) void this.attemptAfterCatchUp()
-        else this.fail(this.isLongRead ? longReadError(error) : error, plan)
+        else void this.failUnlessBehind(this.isLongRead ? longReadError(error) : error, plan)
       },
     )
   }
@@ -553,7 +581,7 @@ export class StatementRequest implements Execution, Waiter {
     const running = system[hostKind].storeFor(plan.uses[0]!.table, schema, login)
     this.ungated(running.then((store) => plan.execute(this, store))).then(
       (result) => this.succeed(plan, result),
-      (error: unknown) => this.fail(error, plan),
+      (error: unknown) => this.failUnlessBehind(error, plan),
     )
   }
 
@@ -564,7 +592,7 @@ export class StatementRequest implements Execution, Waiter {
     this.deadlineMs = Math.max(this.deadlineMs, this.startedMs + SCHEMA_TIMEOUT_MS)
     this.ungated(runOther(context, session, this.statements[0]!, this)).then(
       (response) => this.answer(response),
-      (error: unknown) => this.fail(error),
+      (error: unknown) => this.failUnlessBehind(error),
     )
   }
 
@@ -673,10 +701,20 @@ function sumOfFactors(scheme: Scheme): number {
   return scheme.reduce((sum, { factor }) => sum + factor, 0)
 }
 
-/** Whether a statement has changed nothing, and may succeed with a newer schema. */
-function needsNewerMap(error: unknown): boolean {
-  if (error instanceof CqlError) return UNKNOWN_PART.test(error.message)
-  return (
-    error instanceof CassioError && error.code === 'CASSIO_STALE_MAP' && error.applied === 'none'
-  )
+/** Whether a statement has changed nothing, and a newer schema or grant may let it succeed. */
+function isRefusal(error: unknown): boolean {
+  if (error instanceof CqlError) {
+    return error.code === CqlErrorCode.invalid || error.code === CqlErrorCode.functionFailure
+  }
+  return error instanceof CassioError && error.code === 'CASSIO_FORBIDDEN'
+}
+
+function isUnapplied(error: unknown, code: CassioError['code']): boolean {
+  return error instanceof CassioError && error.code === code && error.applied === 'none'
+}
+
+/** Whether a statement lists the schema or the roles. The keyspace `system` describes the node. */
+function readsCopy(plan: Plan | undefined, { parsed }: ClientStatement): boolean {
+  if (plan !== undefined) return plan.uses[0]!.table.keyspace !== 'system'
+  return parsed.statement.kind === 'describe' || 'isRecursive' in parsed.statement
 }
