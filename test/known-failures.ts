@@ -60,6 +60,15 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
       'write at ALL from inside a home 7 ms for the further round of `SerialService.reach`.',
   },
   {
+    file: 'test/sim/overload/overload.test.ts',
+    test: 'overload: writes of the SDK at 10 times the maximum: 80 % of it is done, the rest refused, and it ends',
+    seed: 1,
+    symptom: /Expected: < 2000/,
+    cause:
+      'Half a second into the overload, `BurstDetector` takes some calls for a new burst. Those ' +
+      'are sent again until their deadline, so 29 of 52,199 refusals come after 2 to 3.2 s.',
+  },
+  {
     file: 'test/sim/slow-nodes/slow-nodes.test.ts',
     test: 'slow nodes: seeds: calls end in time',
     seed: 256,

@@ -130,7 +130,8 @@ describe('sentinel', () => {
   })
 
   test('sentinel: the named node returns at once at another address: that is a switch', async () => {
-    await withCluster({ nodes: 3, seed: 1 }, async (cluster) => {
+    // A start waits out the reserved time. With the default, another node is named meanwhile.
+    await withCluster({ nodes: 3, seed: 1, node: { reserveAheadMs: 200 } }, async (cluster) => {
       const [named, other] = (await settled(cluster)) as [number, number]
       const subscriber = await subscribe(cluster, other)
       const old = words(cluster, named)
