@@ -22,6 +22,12 @@ export interface FoundRecord {
   readonly value: Buffer
 }
 
+export interface RemovalReceipt {
+  readonly stamp: string
+  /** Whether the key has a version with a higher stamp. */
+  readonly superseded: boolean
+}
+
 /**
  * The key-value operations that files are built on. Nodes and clients have separate
  * implementations. Each call has a deadline of its own, and fails with a CassioError.
@@ -35,7 +41,8 @@ export interface FileStore {
   read(key: Buffer, scope: ReadScope): Promise<Buffer | undefined>
   /** Resolves once a majority of replicas has the value on disk. `value` may then be reused. */
   write(key: Buffer, value: Buffer): Promise<void>
-  remove(key: Buffer): Promise<void>
+  /** @param stamp The stamp of an earlier removal. A version with a higher stamp stays. */
+  remove(key: Buffer, stamp?: string): Promise<RemovalReceipt>
   /** Reads `keys` and changes any of them in one atomic, isolated transaction. */
   change<Result>(keys: readonly Buffer[], decide: Decide<Result>): Promise<Result>
   /** Yields all records whose keys have this prefix. */

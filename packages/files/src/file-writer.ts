@@ -1,5 +1,6 @@
 import { CassioError } from '@cassiopeia/protocol'
 import { commitFile, type StoredFile } from './commit'
+import { Fence } from './fence'
 import { chunkKey, ID_BYTES, tailKey, uploadKey } from './file-keys'
 import type { FileStore } from './file-store'
 import { HashListWriter } from './hash-lists'
@@ -80,7 +81,7 @@ export class FileWriter {
     private readonly terms: UploadTerms,
     id?: Buffer,
     /** This writer's id. The upload's record names the one writer that may continue. */
-    private readonly writer: Buffer = store.randomBytes(ID_BYTES),
+    readonly writer: Buffer = store.randomBytes(ID_BYTES),
     chunkBytes: number = chunkBytesFor(store.valueBytesMax),
   ) {
     this.chunkBytes = chunkBytes
@@ -194,6 +195,11 @@ export class FileWriter {
     if (this.filled > 0) await this.endChunk()
     const pieces = await this.lists.finish()
     await this.settled()
+    // An earlier writer may have sent a longer file.
+    if (terms.size < 0 && this.known !== undefined) {
+      const fence = new Fence(store, id, (found) => Boolean(writableBy(writer, found)))
+      await this.uploads.removeChunks(fence, chunksOf(position, chunkBytes), this.known.reserved)
+    }
     const file = await commitFile(store, { ...common, pieces, upload: id, writer })
     // If this fails, the upload records remain, and `Files.sweep` removes the chunks later.
     for (const removal of file.removals) {
@@ -243,22 +249,27 @@ export class FileWriter {
   }
 
   /**
-   * Cleans up after a failure. Waits for this writer's writes in progress. If the upload was taken
-   * over or removed meanwhile, deletes what those writes may have left behind.
+   * Cleans up after a failure. Waits for this writer's writes in progress. If the upload was
+   * finished or removed meanwhile, deletes what those writes may have left behind.
    */
   async leave(): Promise<void> {
-    const { store, uploads, id, writer, saved, chunkBytes, position } = this
+    const { store, uploads, id, saved, chunkBytes, position } = this
     await this.settled().catch(() => {})
     if (this.reserved === 0) return
-    const found = await store.read(uploadKey(id), 'most')
-    const record = found && decodeUpload(found)
-    if (record?.writer.equals(writer) && !record.isDropped) return
-    await uploads.removeTails(id, this.turn, this.turn + TAILS_PER_TURN)
+    const hasEnded = (found: Buffer | undefined) => {
+      const record = found && decodeUpload(found)
+      return isGone(record) || record.file.length > 0
+    }
+    // Until then, the record may name a tail of this writer.
+    if (!hasEnded(await store.read(uploadKey(id), 'most'))) return
+    await uploads.removeTails(new Fence(store, id, hasEnded), this.turn, this.turn + TAILS_PER_TURN)
     // After a long time, the record may have expired because another writer has finished the file.
-    if (!isGone(record) || (this.isShared && this.isStale)) return
+    const isRemoved = (found: Buffer | undefined) =>
+      isGone(found && decodeUpload(found)) && !(this.isShared && this.isStale)
+    const fence = new Fence(store, id, isRemoved)
     const [from, to] = [Math.floor(saved.offset / chunkBytes), chunksOf(position, chunkBytes)]
-    await uploads.removeChunks(id, from, to)
-    await uploads.removeLists(id, to, chunkBytes)
+    await uploads.removeChunks(fence, from, to)
+    await uploads.removeLists(fence, to, chunkBytes)
   }
 
   private get isStale(): boolean {

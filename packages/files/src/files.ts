@@ -1,6 +1,7 @@
 import { asUnknown, CassioError, sha256Hex } from '@cassiopeia/protocol'
 import { decodeCopy } from './bucket/copy-record'
 import { type Removal, removalOf } from './commit'
+import { Fence } from './fence'
 import {
   aliasKey,
   chunkKey,
@@ -26,7 +27,7 @@ import {
   type UploadRecord,
 } from './records'
 import { areReplicasFull, withRetries } from './retries'
-import { CLIENT_GRACE_MS, DAY_MS, Uploads, type UploadTerms } from './uploads'
+import { DAY_MS, Uploads, type UploadTerms } from './uploads'
 
 export interface FoundFile {
   readonly sha256: Buffer
@@ -39,7 +40,9 @@ export interface SweepResult {
   readonly removed: number
 }
 
-/** Limits the upload ids that `resumeOrBegin` tries. Each id in use costs three store calls. */
+/** `Files.sweep` gives a client this long to finish removing or committing its upload. */
+const CLIENT_GRACE_MS = 600_000
+/** Limits the upload ids that `resumeOrBegin` tries. Each id in use costs several store calls. */
 const DERIVED_IDS_MAX = 1_024
 
 /**
@@ -49,6 +52,7 @@ const DERIVED_IDS_MAX = 1_024
  *
  * - `file-writer.ts` stores the chunks of an upload, and `commit.ts` turns the upload into a file.
  * - `uploads.ts` keeps the records of uploads, and removes their chunks.
+ * - `fence.ts` makes the deletes of a stalled caller harmless.
  * - `file-reader.ts` reads chunks, and checks them against the hashes of `hash-lists.ts`.
  * - `file-keys.ts`, `records.ts` and `layout.ts` define the format.
  * - `bucket/` has the records of files whose content was moved to S3.
@@ -97,9 +101,10 @@ export class Files {
     if (record === undefined) return undefined
     if (record.file.length > 0) return record.file
     const { store, uploads } = this
-    return from === 'start'
-      ? FileWriter.again(store, uploads, id, record)
-      : FileWriter.behind(store, uploads, id, record)
+    if (from === 'start') return FileWriter.again(store, uploads, id, record)
+    return FileWriter.behind(store, uploads, id, record).catch((error) =>
+      uploads.finishedDespite(error, id, record.writer),
+    )
   }
 
   /**
@@ -137,7 +142,9 @@ export class Files {
     const { store } = this
     if ((await store.read(uploadKey(id), 'most')) !== undefined) return true
     const copy = await store.read(copyKey(id), 'most')
-    const file = copy && (await this.find({ hash: 'sha256', digest: decodeCopy(copy).sha256 }))
+    // The empty file has no chunk either.
+    const digest = copy ? decodeCopy(copy).sha256 : Buffer.from(sha256Hex(''), 'hex')
+    const file = await this.find({ hash: 'sha256', digest })
     if (file?.record.upload.equals(id)) return true
     return (await store.read(chunkKey(id, 0), 'most')) !== undefined
   }
@@ -228,13 +235,17 @@ export class Files {
   private async removeOnFullDisk({ sha256, record }: FoundFile): Promise<boolean> {
     const { store } = this
     const gone = removalOf(record, store.wallMs())
-    if (gone !== undefined) await this.uploads.removePieces(gone.id, gone.record)
     const fileAt = fileKey(sha256)
-    const isRemoved = await store.change([fileAt], ([found]) => {
+    const isSame = (found: Buffer | undefined) => {
       const now = found && decodeFile(found)
-      if (now === undefined) return { changes: [], result: true }
-      const isSame = now.references === 1 && now.upload.equals(record.upload)
-      return { changes: isSame ? [{ key: fileAt, value: null }] : [], result: isSame }
+      return now?.references === 1 && now.upload.equals(record.upload)
+    }
+    if (gone !== undefined) {
+      await this.uploads.removePieces(new Fence(store, gone.id, isSame, fileAt), gone.record)
+    }
+    const isRemoved = await store.change([fileAt], ([found]) => {
+      if (!isSame(found)) return { changes: [], result: found === undefined }
+      return { changes: [{ key: fileAt, value: null }], result: true }
     })
     const aliasAt = aliasKey(record.sha1)
     // A failure is harmless: it leaves a SHA-1 alias that points to no file.

@@ -35,7 +35,14 @@ export {
   retiredKey,
 } from './file-keys'
 export { FileReader, isDamagedFile } from './file-reader'
-export type { Decide, FileStore, FoundRecord, ReadScope, RecordChange } from './file-store'
+export type {
+  Decide,
+  FileStore,
+  FoundRecord,
+  ReadScope,
+  RecordChange,
+  RemovalReceipt,
+} from './file-store'
 export { FileWriter } from './file-writer'
 export { checkTerms, Files, type FoundFile, type SweepResult } from './files'
 export { HashListReader } from './hash-lists'

@@ -1,4 +1,5 @@
 import { asUnknown, CassioError } from '@cassiopeia/protocol'
+import { Fence } from './fence'
 import { chunkKey, HAS_UPLOADS_KEY, listKey, tailKey, uploadKey } from './file-keys'
 import type { FileStore, RecordChange } from './file-store'
 import { DIRECT_MAX, hashesPerList } from './layout'
@@ -11,11 +12,6 @@ const CONCURRENT_REMOVALS = 16
 export const DAY_MS = 86_400_000
 /** How often to rewrite `HAS_UPLOADS_KEY`, a marker that makes old nodes clean up uploads. */
 const ANNOUNCE_EVERY_MS = 3_600_000
-/** `Files.sweep` gives a client this long to finish removing or committing its upload. */
-export const CLIENT_GRACE_MS = 600_000
-
-/** Deletes one key. */
-type Remove = (key: Buffer) => Promise<void>
 
 /**
  * Each writer of an upload has this many keys for the *tail*: the bytes after the last full chunk.
@@ -88,6 +84,18 @@ export class Uploads {
     const found = await withRetries(this.store, () => this.store.read(uploadKey(id), 'most'))
     const record = found && decodeUpload(found)
     return isGone(record) ? undefined : record
+  }
+
+  /**
+   * Explains a writer's failure. Several callers may finish a complete upload under one writer id,
+   * and the first of them makes the others fail.
+   * @returns the file's SHA-256 if `writer` has finished the upload. @throws `error` otherwise.
+   */
+  async finishedDespite(error: unknown, id: Buffer, writer: Buffer): Promise<Buffer> {
+    const found = await this.store.read(uploadKey(id), 'most').catch(() => undefined)
+    const record = found && decodeUpload(found)
+    if (record?.writer.equals(writer) && record.file.length > 0) return record.file
+    throw error
   }
 
   /**
@@ -165,10 +173,13 @@ export class Uploads {
   private async dropOnFullDisk(id: Buffer, only: DropTerms): Promise<boolean> {
     const { store } = this
     const key = uploadKey(id)
-    // A majority read copies the newest version to replicas that lack it, and fails if such a
-    // replica's disk is full. So fall back to reading one replica.
-    const known = droppable(await store.read(key, 'most').catch(() => store.read(key, 'one')), only)
-    if (known !== undefined) await this.removePieces(id, known)
+    // One replica may have missed the commit, and a majority read can fail on a full disk.
+    const known = await store.change([key], ([found]) => ({
+      changes: [],
+      result: droppable(found, only),
+    }))
+    const fence = new Fence(store, id, (found) => droppable(found, only) !== undefined)
+    if (known !== undefined) await this.removePieces(fence, known)
     const removed = await withRetries(store, () =>
       store.change<UploadRecord | undefined>([key], ([found]) => {
         const record = droppable(found, only)
@@ -177,46 +188,18 @@ export class Uploads {
     )
     const { reserved = 0, turn = 0 } = known ?? {}
     const hasMore = removed !== undefined && (removed.reserved > reserved || removed.turn > turn)
-    if (hasMore) await this.removePieces(id, removed)
+    if (hasMore) await this.removePieces(new Fence(store, id, (found) => !found), removed)
     return removed !== undefined
   }
 
   /**
    * Deletes a dropped upload's data, then its record. If the upload has become a file, the record
    * is kept for a day instead.
-   *
-   * A sweep may complete a slow removal, and a new upload may then use the same id. So a removal
-   * that is late checks the record before it deletes, and ends if the record has changed.
    */
   async remove(id: Buffer, record: UploadRecord): Promise<void> {
     const { store } = this
     const key = uploadKey(id)
-    let isOvertaken = false
-    let checking: Promise<void> | undefined
-    // This is a transaction, because a majority read can fail while one replica's disk is full.
-    const check = async () => {
-      const decide = ([found]: readonly (Buffer | undefined)[]) => ({
-        changes: [],
-        result: isSameRemoval(found, record),
-      })
-      if (await store.change([key], decide)) return
-      isOvertaken = true
-      throw new Error('another caller has completed this removal')
-    }
-    try {
-      await this.removePieces(id, record, async (piece) => {
-        if (store.wallMs() - record.activeMs > CLIENT_GRACE_MS / 2) {
-          checking ??= check().finally(() => {
-            checking = undefined
-          })
-          await checking
-        }
-        await store.remove(piece)
-      })
-    } catch (error) {
-      if (isOvertaken) return
-      throw error
-    }
+    await this.removePieces(new Fence(store, id, (found) => isSameRemoval(found, record)), record)
     await withRetries(store, () =>
       store.change([key], ([found]) => {
         if (!isSameRemoval(found, record)) return { changes: [], result: undefined }
@@ -227,55 +210,40 @@ export class Uploads {
   }
 
   /** Removes the upload's tails, hash lists and chunks, but not its record. */
-  async removePieces(
-    id: Buffer,
-    { reserved, chunkBytes, turn }: UploadRecord,
-    remove?: Remove,
-  ): Promise<void> {
-    if (turn >= 0) await this.removeTails(id, 0, turn + TAILS_PER_TURN, remove)
-    await this.removeLists(id, reserved, chunkBytes, remove)
-    await this.removeChunks(id, 0, reserved, remove)
+  async removePieces(fence: Fence, { reserved, chunkBytes, turn }: UploadRecord): Promise<void> {
+    if (turn >= 0) await this.removeTails(fence, 0, turn + TAILS_PER_TURN)
+    await this.removeLists(fence, reserved, chunkBytes)
+    await this.removeChunks(fence, 0, reserved)
   }
 
-  removeTails(id: Buffer, from: number, to: number, remove?: Remove): Promise<void> {
-    return this.removeAll(
-      Array.from({ length: to - from }, (_, i) => tailKey(id, from + i)),
-      remove,
-    )
+  removeTails(fence: Fence, from: number, to: number): Promise<void> {
+    return this.removeAll(fence, tailKey, from, to)
   }
 
   /** @param chunks The number of chunks whose hashes the lists hold. */
-  removeLists(id: Buffer, chunks: number, chunkBytes: number, remove?: Remove): Promise<void> {
+  removeLists(fence: Fence, chunks: number, chunkBytes: number): Promise<void> {
     // A file of up to `DIRECT_MAX` chunks has no hash lists.
     const count = chunks > DIRECT_MAX ? Math.ceil(chunks / hashesPerList(chunkBytes)) : 0
-    return this.removeAll(
-      Array.from({ length: count }, (_, i) => listKey(id, i)),
-      remove,
-    )
+    return this.removeAll(fence, listKey, 0, count)
   }
 
-  async removeChunks(id: Buffer, from: number, to: number, remove?: Remove): Promise<void> {
-    for (let number = from; number < to; number += CONCURRENT_REMOVALS) {
-      const count = Math.min(CONCURRENT_REMOVALS, to - number)
-      await this.removeAll(
-        Array.from({ length: count }, (_, i) => chunkKey(id, number + i)),
-        remove,
-      )
-    }
+  removeChunks(fence: Fence, from: number, to: number): Promise<void> {
+    return this.removeAll(fence, chunkKey, from, to)
   }
 
-  /** @throws the first failure, after all removals have ended. */
-  async removeAll(
-    keys: readonly Buffer[],
-    remove: Remove = (key) => this.store.remove(key),
+  private async removeAll(
+    fence: Fence,
+    keyOf: typeof chunkKey,
+    from: number,
+    to: number,
   ): Promise<void> {
     const { store } = this
     const removals = new WritePipeline(CONCURRENT_REMOVALS)
-    for (const key of keys) {
+    for (let number = from; number < to; number += 1) {
       await removals.add(() =>
         withRetries(
           store,
-          () => remove(key),
+          () => fence.remove(keyOf(fence.id, number)),
           () => !removals.hasFailed,
         ),
       )

@@ -83,3 +83,18 @@ test.each([
   expect(await files.uploads.find(ID)).toBeUndefined()
   expect(await store.read(chunkKey(ID, 0), 'most')).toBeUndefined()
 })
+
+test('files: the chunks were written by a clock that is ahead: a delete removes them', async () => {
+  const store = new MemoryStore()
+  const files = new Files(store)
+  const writer = files.writer()
+  await writer.write(BYTES.subarray(0, 4_096))
+  await writer.leave()
+  const remove = store.remove.bind(store)
+  store.remove = async (key, stamp) => {
+    store.remove = remove
+    return { ...(await remove(key, stamp)), stamp: '0' }
+  }
+  await writer.cancel()
+  expect(await store.read(chunkKey(writer.id, 0), 'most')).toBeUndefined()
+})

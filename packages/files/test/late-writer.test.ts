@@ -1,5 +1,5 @@
 import { CassioError } from '@cassiopeia/protocol'
-import { Files, type FileWriter, sha256Of } from '../src'
+import { Files, type FileWriter, readChunkKey, sha256Of } from '../src'
 import { uploadKey } from '../src/file-keys'
 import { DAY_MS } from '../src/uploads'
 import { MemoryStore } from './memory-store'
@@ -50,4 +50,14 @@ test('a second finisher of a complete upload does not stop the first, or count',
   await second.leave()
   expect(await files.resume(ID, 'end')).toEqual(file.sha256)
   expect(await sha256Of(files.read(file))).toEqual(file.sha256)
+})
+
+test('a shorter file takes over a failed upload: no chunk outlives its deletion', async () => {
+  const store = new MemoryStore()
+  const files = new Files(store)
+  await (await begin(files, Buffer.alloc(60_000, 2))).leave()
+  const { sha256 } = await (await begin(files, BYTES)).finish()
+  await files.remove({ hash: 'sha256', digest: sha256 })
+  const keys = [...store.values.keys()].map((key) => Buffer.from(key, 'latin1'))
+  expect(keys.filter(readChunkKey)).toHaveLength(0)
 })

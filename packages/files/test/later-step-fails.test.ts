@@ -1,5 +1,6 @@
 import { CassioError } from '@cassiopeia/protocol'
-import { Files } from '../src'
+import { Files, readChunkKey, sha256Of } from '../src'
+import { uploadKey } from '../src/file-keys'
 import { MemoryStore } from './memory-store'
 
 async function stage() {
@@ -16,8 +17,8 @@ test('unknown outcome: a delete on a full disk fails after the chunks are gone',
   const file = await writer.finish()
   store.isFull = true
   let removes = 0
-  store.onCall = (what) => {
-    if (what === 'remove') removes += 1
+  store.onCall = (what, key) => {
+    if (what === 'remove' && readChunkKey(key)) removes += 1
     if (what === 'change' && removes > 0) throw down()
   }
   const error = await files.remove({ hash: 'sha256', digest: file.sha256 }).catch((e) => e)
@@ -49,4 +50,24 @@ test('unknown outcome: the cancelling of an upload fails after it is marked as d
   const error = await files.uploads.drop(writer.id).catch((e) => e)
   expect(await files.uploads.find(writer.id)).toBeUndefined()
   expect(error.applied).toBe('unknown')
+})
+
+test('unknown outcome: a cancel on full disks spares a file that one replica has missed', async () => {
+  const { store, files, writer } = await stage()
+  await writer.suspend()
+  const before = await store.read(uploadKey(writer.id), 'most')
+  const file = await writer.finish()
+  const full = new CassioError('CASSIO_DISK_FULL', 'full')
+  store.onCall = (what) => {
+    if (what !== 'change') return
+    store.onCall = () => {}
+    throw full
+  }
+  store.show = (_key, _value, scope) => {
+    if (scope === 'one') return before
+    throw full
+  }
+  await writer.cancel().catch(() => {})
+  store.show = (_key, value) => value
+  expect(await sha256Of(files.read(file))).toEqual(file.sha256)
 })

@@ -1,5 +1,5 @@
 import { CassioError } from '@cassiopeia/protocol'
-import type { Decide, FileStore, FoundRecord, ReadScope } from '../src'
+import type { Decide, FileStore, FoundRecord, ReadScope, RemovalReceipt } from '../src'
 
 /** Keys in memory, in which calls take a turn of the event loop; some can be made to fail. */
 export class MemoryStore implements FileStore {
@@ -17,6 +17,8 @@ export class MemoryStore implements FileStore {
   ) => value
   /** Then values are refused, and removals taken. */
   isFull = false
+  private clock = 0
+  private readonly stamps = new Map<string, number>()
   private seed = 1
 
   constructor(readonly valueBytesMax = 4_096) {}
@@ -49,10 +51,12 @@ export class MemoryStore implements FileStore {
     this.set(key, value)
   }
 
-  async remove(key: Buffer): Promise<void> {
+  async remove(key: Buffer, stamp?: string): Promise<RemovalReceipt> {
     await turn()
     this.onCall('remove', key)
-    this.values.delete(key.toString('latin1'))
+    this.set(key, null, stamp)
+    const own = stamp ?? String(this.clock)
+    return { stamp: own, superseded: this.stamps.get(key.toString('latin1')) !== Number(own) }
   }
 
   async change<Result>(keys: readonly Buffer[], decide: Decide<Result>): Promise<Result> {
@@ -66,10 +70,7 @@ export class MemoryStore implements FileStore {
     if (this.isFull && (changes.length > 1 || changes.some(({ value }) => value !== null))) {
       throw new CassioError('CASSIO_DISK_FULL', 'write refused: the disk is full')
     }
-    for (const { key, value } of changes) {
-      if (value === null) this.values.delete(key.toString('latin1'))
-      else this.set(key, value)
-    }
+    for (const { key, value } of changes) this.set(key, value)
     return result
   }
 
@@ -81,11 +82,17 @@ export class MemoryStore implements FileStore {
     }
   }
 
-  private set(key: Buffer, value: Buffer): void {
-    if (value.length > this.valueBytesMax) {
+  private set(key: Buffer, value: Buffer | null, given?: string): void {
+    if (value !== null && value.length > this.valueBytesMax) {
       throw new CassioError('CASSIO_VALUE_TOO_LARGE', `the value has ${value.length} bytes`)
     }
-    this.values.set(key.toString('latin1'), Buffer.from(value))
+    this.clock += 1
+    const [name, stamp] = [key.toString('latin1'), Number(given ?? this.clock)]
+    if (stamp <= this.cutoff) throw new CassioError('CASSIO_STAMP_OLD', 'the stamp is too old')
+    if (stamp < (this.stamps.get(name) ?? 0)) return
+    this.stamps.set(name, stamp)
+    if (value === null) this.values.delete(name)
+    else this.values.set(name, Buffer.from(value))
   }
 }
 

@@ -8,15 +8,16 @@ const ID = Buffer.alloc(16, 7)
 const BYTES = Buffer.alloc(10_000, 1)
 
 /** A file that was stored under `ID`, and whose upload's record has expired. */
-async function storedYesterday() {
+async function storedYesterday(content = BYTES) {
   const store = new MemoryStore()
   const files = new Files(store)
   const send = async (bytes: Buffer) => {
     const writer = (await files.resumeOrBegin(ID, {})) as FileWriter
+    await writer.open()
     await writer.write(bytes)
     return writer
   }
-  const file = await (await send(BYTES)).finish()
+  const file = await (await send(content)).finish()
   await store.remove(uploadKey(ID))
   return { store, files, file, send }
 }
@@ -51,4 +52,11 @@ test('files: an id whose file is in a bucket that is down: the upload gets anoth
     if (readChunkKey(key)?.upload.equals(ID)) throw new CassioError('CASSIO_UNAVAILABLE', 'down')
   }
   expect((await send(BYTES)).id).not.toEqual(ID)
+})
+
+test('files: the id of an empty file is used again: deleting that file spares the upload', async () => {
+  const { files, file, send } = await storedYesterday(Buffer.alloc(0))
+  const writer = await send(BYTES)
+  await files.remove({ hash: 'sha256', digest: file.sha256 })
+  expect((await writer.finish()).record.size).toBe(BYTES.length)
 })

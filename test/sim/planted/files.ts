@@ -1,10 +1,12 @@
+import { ClientFileStore } from '../../../packages/client/src/files/client-file-store'
 import { FileReader } from '../../../packages/files/src/file-reader'
 import { FileWriter } from '../../../packages/files/src/file-writer'
 import { Uploads } from '../../../packages/files/src/uploads'
 import { BucketReader } from '../../../packages/server/src/services/bucket/bucket-reader'
 import { FileMover } from '../../../packages/server/src/services/bucket/file-mover'
 import { SharedBucket } from '../../../packages/server/src/services/bucket/shared-bucket'
-import { type PlantedBug, replace } from './planted-bug'
+import type { WorkloadBug } from '../small-workload'
+import { around, type PlantedBug, replace } from './planted-bug'
 
 const FOUND_BY = { rig: 'tests', suites: ['test/sim/files'], seedsFactor: 1 } as const
 
@@ -83,5 +85,13 @@ export const FILE_BUGS: readonly PlantedBug[] = [
     name: 'a reader misses a chunk that has just returned',
     plant: () => replace(BucketReader, 'readAgain', () => async () => undefined),
     tests: 'in each scope',
+  },
+]
+
+export const UPLOAD_BUGS: readonly WorkloadBug[] = [
+  {
+    name: 'a late delete of a chunk gets a new stamp',
+    workload: 'reused ids',
+    plant: around(ClientFileStore, 'remove', (_, remove, key) => remove(key)),
   },
 ]

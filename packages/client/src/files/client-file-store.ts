@@ -1,5 +1,5 @@
 import { sleep } from '@cassiopeia/env'
-import type { Decide, FileStore, FoundRecord, ReadScope } from '@cassiopeia/files'
+import type { Decide, FileStore, FoundRecord, ReadScope, RemovalReceipt } from '@cassiopeia/files'
 import type { OpenCalls } from '../connection/open-calls'
 import type { AbortListeners } from '../dispatch/abort-listeners'
 import type { ClientPorts } from '../options'
@@ -54,8 +54,8 @@ export class ClientFileStore implements FileStore {
     await this.client.set(key, value, { consistency: 'QUORUM' })
   }
 
-  async remove(key: Buffer): Promise<void> {
-    await this.client.del(key, { consistency: 'QUORUM' })
+  remove(key: Buffer, timestamp?: string): Promise<RemovalReceipt> {
+    return this.client.del(key, { consistency: 'QUORUM', timestamp })
   }
 
   change<Result>(keys: readonly Buffer[], decide: Decide<Result>): Promise<Result> {

@@ -406,6 +406,7 @@ export class KeyService {
     level: ConsistencyCode,
     deadlineMs?: number,
     client?: WaitingClient,
+    stamp?: Buffer,
   ): Promise<WriteReceipt> {
     const bytes = cellBytes(key.length, value?.bytes.length ?? 0)
     const { keyspaces } = this.owner.coordinator.shared
@@ -413,7 +414,7 @@ export class KeyService {
     return this.withinBudget(bytes, deadlineMs, () => {
       if (keyspaces.epoch !== epoch) keyspaces.check(key, epoch)
       checkWaiting(client)
-      return this.put(key, value, level, deadlineMs ?? this.deadlineMs(), undefined, client)
+      return this.put(key, value, level, deadlineMs ?? this.deadlineMs(), stamp, client)
     })
   }
 

@@ -1,5 +1,5 @@
 import { sleep } from '@cassiopeia/env'
-import type { Decide, FileStore, FoundRecord, ReadScope } from '@cassiopeia/files'
+import type { Decide, FileStore, FoundRecord, ReadScope, RemovalReceipt } from '@cassiopeia/files'
 import type { NodeContext } from '@cassiopeia/kv'
 import {
   type ConsistencyCode,
@@ -51,8 +51,11 @@ export class ReplicaFileStore implements FileStore {
     await this.node.keyService.write(key, value, ConsistencyLevel.QUORUM)
   }
 
-  async remove(key: Buffer): Promise<void> {
-    await this.node.keyService.write(key, null, ConsistencyLevel.QUORUM)
+  async remove(key: Buffer, stamp?: string): Promise<RemovalReceipt> {
+    const { keyService } = this.node
+    const given = stamp === undefined ? undefined : Buffer.from(stamp, 'hex')
+    const receipt = await keyService.write(key, null, LEVELS.most, undefined, undefined, given)
+    return { stamp: receipt.stamp.toString('hex'), superseded: !receipt.isNewest }
   }
 
   change<Result>(keys: readonly Buffer[], decide: Decide<Result>): Promise<Result> {

@@ -126,7 +126,7 @@ export function fileRoutes(shared: HttpServices): readonly Route[] {
     },
     async run(exchange) {
       await checkConditions(exchange)
-      const references = await services.upload(() => files.remove(nameIn(exchange)))
+      const references = await files.remove(nameIn(exchange))
       if (references === undefined) throw noFile()
       exchange.sendJson(200, { references })
     },

@@ -28,7 +28,7 @@ export class FileServices {
   }
 
   /**
-   * Runs an upload, or another change to a file.
+   * Runs an upload.
    * @throws CassioError CASSIO_OVERLOADED if too many uploads are in progress.
    */
   upload<Result>(run: () => Promise<Result>): Promise<Result> {

@@ -171,7 +171,11 @@ export function uploadRoutes(services: FileServices): readonly Route[] {
       return { 'Upload-Offset': stored }
     }
     try {
-      return completedHeaders(record.size, (await writer.finish()).sha256)
+      const sha256 = await writer.finish().then(
+        (file) => file.sha256,
+        (error) => files.uploads.finishedDespite(error, id, writer.writer),
+      )
+      return completedHeaders(record.size, sha256)
     } catch (error) {
       void (areReplicasFull(error) ? writer.cancel() : writer.leave()).catch(() => {})
       // The bytes may all be stored. The sweep then completes the file.
@@ -189,7 +193,7 @@ export function uploadRoutes(services: FileServices): readonly Route[] {
   })
 
   async function giveUp(exchange: Exchange): Promise<void> {
-    if (!(await services.upload(() => files.uploads.drop(idIn(exchange))))) throw noUpload()
+    if (!(await files.uploads.drop(idIn(exchange)))) throw noUpload()
     exchange.send(204)
   }
 

@@ -28,6 +28,26 @@ function sendForm(
   })
 }
 
+/** Sends a PATCH that announces `length` bytes, with `body`, and does not wait for the answer. */
+async function startPatch(
+  cluster: SimulatedCluster,
+  path: string,
+  { node = 0, offset = 0, length = 1_000, body = '' },
+): Promise<WireClient> {
+  const address = cluster.contactPoints[node]!
+  const wire = await WireClient.dial(cluster.simulation, address)
+  const head = [
+    `PATCH ${path} HTTP/1.1`,
+    `Host: ${address}`,
+    'Connection: close',
+    'Content-Type: application/offset+octet-stream',
+    `Content-Length: ${length}`,
+    `Upload-Offset: ${offset}`,
+  ]
+  wire.write(Buffer.from(`${head.join('\r\n')}\r\n\r\n${body}`))
+  return wire
+}
+
 describe('http: uploads', () => {
   test('http uploads: paths with a slash at the end, as clients of tus send them', async () => {
     await withCluster(three, async (cluster) => {
@@ -124,15 +144,7 @@ describe('http: uploads', () => {
       }
       const look = async () => (await ask(cluster, 'HEAD', path, { node: 2 })).headers
       await send(0, 0, 99_000)
-      const wire = await WireClient.dial(cluster.simulation, cluster.contactPoints[1]!)
-      const head = [
-        `PATCH ${path} HTTP/1.1`,
-        `Host: ${cluster.contactPoints[1]}`,
-        'Content-Type: application/offset+octet-stream',
-        'Content-Length: 1000',
-        'Upload-Offset: 99000',
-      ]
-      wire.write(Buffer.from(`${head.join('\r\n')}\r\n\r\n${'\x01'.repeat(1_000)}`))
+      await startPatch(cluster, path, { node: 1, offset: 99_000, body: '\x01'.repeat(1_000) })
       while ((await look())['upload-offset'] === '99000');
       cluster.kill(1)
       // A client of tus stops as soon as the offset equals the size.
@@ -140,6 +152,37 @@ describe('http: uploads', () => {
       const key = (await send(2, size - 1, size)).headers['cassio-key']
       const { body } = await ask(cluster, 'GET', `/v1/files/${key}`)
       expect(body === '\x01'.repeat(size)).toBe(true)
+    })
+  })
+
+  test('http uploads: the last byte is repeated during the finish: both get the key', async () => {
+    await withCluster(three, async (cluster) => {
+      const path = (await begin(cluster, { 'Upload-Length': '200000' })).headers.location!
+      const start = await startPatch(cluster, path, { length: 199_000, body: 'x'.repeat(199_000) })
+      await start.untilClosed(30_000)
+      const rest = { node: 1, offset: 199_000, body: 'x'.repeat(1_000) }
+      const first = await startPatch(cluster, path, rest)
+      while ((await ask(cluster, 'HEAD', path)).headers['upload-offset'] === '199000');
+      const repeat = { node: 2, offset: 199_999, length: 1, body: 'x' }
+      for (const wire of [first, await startPatch(cluster, path, repeat)]) {
+        await wire.untilClosed(30_000)
+        expect(wire.text).toMatch(/^HTTP\/1.1 204 .*Cassio-Key/is)
+      }
+    })
+  })
+
+  test('http uploads: stalled uploads take all slots: one can still be cancelled', async () => {
+    const node = { totalMemoryBytes: 512 * 1024 * 1024 }
+    await withCluster({ nodes: 1, seed: 'stalled', node }, async (cluster) => {
+      const paths: string[] = []
+      for (;;) {
+        const { status, headers } = await begin(cluster, { 'Upload-Length': '1000' })
+        if (status === 503) break
+        paths.push(headers.location!)
+        await startPatch(cluster, headers.location!, { body: 'x' })
+      }
+      expect((await ask(cluster, 'DELETE', paths[0]!)).status).toBe(204)
+      expect((await ask(cluster, 'DELETE', `/v1/files/${'0'.repeat(64)}`)).status).toBe(404)
     })
   })
 })
