@@ -51,7 +51,7 @@ export const INTERVAL_MS_MIN = 100
 /** 24 days, because a timer cannot wait longer than 2^31 ms. */
 const DURATION_MS_MAX = 24 * 86_400_000
 
-/** While a new check has never succeeded, it runs this often, to list the service soon. */
+/** While a new check is critical and has never succeeded, it runs this often. */
 const STARTING_EVERY_MS = 250
 /** A check counts as new for this long. */
 const STARTING_MS = 10_000
@@ -127,6 +127,7 @@ export class CheckCore {
   /** Returns the time between the end of one run of the check and the start of the next run. */
   pauseMs(nowMs: number): number {
     const isStarting = !this.hasBeenHealthy && nowMs - this.startedMs < STARTING_MS
-    return isStarting ? Math.min(STARTING_EVERY_MS, this.check.everyMs) : this.check.everyMs
+    const { everyMs } = this.check
+    return isStarting && this.status === 'critical' ? Math.min(STARTING_EVERY_MS, everyMs) : everyMs
   }
 }

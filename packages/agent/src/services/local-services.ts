@@ -68,7 +68,7 @@ export class LocalServices {
 
   /**
    * Adds a service, or replaces the one with its id. The old record stays listed until the new
-   * checks have results, and a ttl check keeps its status.
+   * checks have results. A ttl check keeps its status, and so does any check with the same target.
    * @param onOverdue Called when the service has been critical for `removeAfterMs`.
    * @throws CassioError CASSIO_REFUSED beyond `SERVICES_MAX`.
    */
@@ -84,7 +84,9 @@ export class LocalServices {
     const monitors = definition.checks.map((check) => {
       const last = before?.monitors.find((each) => each.check.id === check.id)
       const initial = last?.status ?? check.initial
-      return this.makeMonitor({ ...check, initial }, () => this.publish(entry))
+      const isSame = JSON.stringify(last?.check.target) === JSON.stringify(check.target)
+      const assumed = (isSame && last?.status) || check.assumed
+      return this.makeMonitor({ ...check, initial, assumed }, () => this.publish(entry))
     })
     const entry: Entry = {
       definition,
@@ -141,7 +143,8 @@ export class LocalServices {
     this.hostMonitors.delete(id)
     if (check !== undefined) {
       const initial = before?.status ?? check.initial
-      const monitor = this.makeMonitor({ ...check, initial }, () => this.publishAll())
+      const assumed = before?.status ?? check.assumed
+      const monitor = this.makeMonitor({ ...check, initial, assumed }, () => this.publishAll())
       this.hostMonitors.set(id, monitor)
       monitor.start()
     }
