@@ -35,6 +35,8 @@ export interface Check {
   readonly failuresToWarn?: number | undefined
   /** The status recovers after this number of non-critical results in a row. Default: 1. */
   readonly successes?: number | undefined
+  /** The check's service leaves the catalog once the check has been critical for this long. */
+  readonly removeAfterMs?: number | undefined
   /** Display texts, which Consul's clients show. */
   readonly name?: string | undefined
   readonly notes?: string | undefined

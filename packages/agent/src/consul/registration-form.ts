@@ -37,7 +37,6 @@ export interface CheckRegistration {
   readonly check: Check
   /** Undefined for a check of the host. */
   readonly serviceId: string | undefined
-  readonly removeAfterMs: number | undefined
 }
 
 /** Consul's defaults. */
@@ -80,12 +79,12 @@ export function parseRegistration(body: unknown, terms: FormTerms): Definition {
     .map((each) => fieldsOf(each, 'a check'))
     .filter((each) => Object.keys(each).length > 0)
   if (given.length > CHECKS_MAX) mistakes.all.push(`a service has at most ${CHECKS_MAX} checks`)
-  const parsed = given
+  const checks = given
     .slice(0, CHECKS_MAX)
     .map((each, i) => parseCheck(each, checkId(textOf(id), i, given.length), terms, mistakes))
   refuseProblems(mistakes.all)
   const allowsTagOverride = fields.enabletagoverride === true || undefined
-  return withChecks({ ...record, checks: [], allowsTagOverride } as Definition, parsed)
+  return { ...record, checks, allowsTagOverride } as Definition
 }
 
 /**
@@ -96,22 +95,9 @@ export function parseCheckRegistration(body: unknown, terms: FormTerms): CheckRe
   const { serviceid, id, ...fields } = fieldsOf(body, 'the body')
   const mistakes = new Mistakes()
   if (fields.name === undefined) mistakes.all.push('Name is missing')
-  const parsed = parseCheck(fields, textOf(id ?? fields.name), terms, mistakes)
+  const check = parseCheck(fields, textOf(id ?? fields.name), terms, mistakes)
   refuseProblems(mistakes.all)
-  return { ...parsed, serviceId: serviceid === undefined ? undefined : textOf(serviceid) }
-}
-
-/** Adds checks to a service. The shortest `removeAfterMs` among them and the service applies. */
-export function withChecks(
-  definition: Definition,
-  added: readonly Omit<CheckRegistration, 'serviceId'>[],
-): Definition {
-  const removals = [definition, ...added].flatMap(({ removeAfterMs }) => removeAfterMs ?? [])
-  return {
-    ...definition,
-    checks: [...definition.checks, ...added.map(({ check }) => check)],
-    removeAfterMs: removals.length > 0 ? Math.min(...removals) : undefined,
-  }
+  return { check, serviceId: serviceid === undefined ? undefined : textOf(serviceid) }
 }
 
 /** Reports each reason to `onIgnored`. @returns whether there was any. */
@@ -160,6 +146,7 @@ function parseCheck(fields: Fields, id: string, terms: FormTerms, mistakes: Mist
     everyMs: duration('Interval') ?? CHECK_DEFAULTS.everyMs,
     timeoutMs: duration('Timeout', 1) ?? TIMEOUT_MS,
     failures: count('FailuresBeforeCritical', mistakes) ?? FAILURES,
+    removeAfterMs: duration('DeregisterCriticalServiceAfter'),
     // The thresholds below do not apply to a ttl check. As in Consul, each report sets its status.
     ...(fields.ttl !== undefined
       ? { initial: status }
@@ -170,7 +157,7 @@ function parseCheck(fields: Fields, id: string, terms: FormTerms, mistakes: Mist
         }),
   }
   reportIgnored(terms, harmless.all)
-  return { check, removeAfterMs: duration('DeregisterCriticalServiceAfter') }
+  return check
 }
 
 function parseCheckTarget(fields: Fields, { redirects }: FormTerms): CheckTarget {

@@ -11,7 +11,6 @@ import {
   type FormTerms,
   parseCheckRegistration,
   parseRegistration,
-  withChecks,
 } from './registration-form'
 
 /** A registration waits this long for the cluster, so that the caller learns of a refusal. */
@@ -187,8 +186,7 @@ export class SavedRegistrations {
     const checks = definition.checks.filter(
       ({ id }) => !this.removedChecks.has(id) && !added.some(({ check }) => check.id === id),
     )
-    const removeAfterMs = checks.length > 0 ? definition.removeAfterMs : undefined
-    const whole = withChecks({ ...definition, checks, removeAfterMs }, added)
+    const whole = { ...definition, checks: [...checks, ...added.map(({ check }) => check)] }
     return this.services.add(whole, () => void this.remove(definition.id))
   }
 

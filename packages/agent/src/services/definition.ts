@@ -11,8 +11,6 @@ import {
 /** A service of this host, as flags, settings or a request define it. Pure. */
 export interface Definition extends Omit<Service, 'host' | 'status' | 'reason'> {
   readonly checks: readonly Check[]
-  /** The service leaves the catalog once its checks have been critical for this long. */
-  readonly removeAfterMs?: number | undefined
   /** Consul's EnableTagOverride. The API reports it, but it has no effect: nothing changes tags. */
   readonly allowsTagOverride?: boolean | undefined
 }
@@ -73,6 +71,7 @@ export function readDefinition(fields: unknown, identity: HostIdentity): Definit
     everyMs: mistakes.duration('every', fields.every) ?? CHECK_DEFAULTS.everyMs,
     timeoutMs: mistakes.duration('timeout', fields.timeout, 1) ?? CHECK_DEFAULTS.timeoutMs,
     failures: mistakes.read('failures', fields.failures, parseFailures) ?? CHECK_DEFAULTS.failures,
+    removeAfterMs: mistakes.duration('remove-after', fields['remove-after']),
   }
   const texts = listOf(check)
   if (texts.length > CHECKS_MAX) mistakes.all.push(`a service has at most ${CHECKS_MAX} checks`)
@@ -80,9 +79,8 @@ export function readDefinition(fields: unknown, identity: HostIdentity): Definit
     const target = mistakes.read('check', text, (each) => parseTarget(String(each)))
     return target ? [{ id: checkId(String(id), i, texts.length), target, ...terms }] : []
   })
-  const removeAfterMs = mistakes.duration('remove-after', fields['remove-after'])
   if (mistakes.all.length > 0) return mistakes.all
-  return { ...record, checks, removeAfterMs } as Definition
+  return { ...record, checks } as Definition
 }
 
 export function parseFailures(value: unknown): number {

@@ -22,7 +22,7 @@ export interface LocalService {
 }
 
 interface Entry extends LocalService {
-  removal: Timer | undefined
+  removal: { readonly afterMs: number; readonly timer: Timer } | undefined
   readonly onOverdue: (() => void) | undefined
 }
 
@@ -197,29 +197,32 @@ export class LocalServices {
     const why = status === 'maintenance' && reason ? { reason } : {}
     const rest = { ...why, ...optionalFields(entry.definition) }
     entry.record = { id, name, host, address, port, tags, meta, status, ...rest }
-    // A failing check of the host must not remove its services.
-    this.timeRemoval(entry, status === 'critical' ? worstOf(statuses) : status)
+    this.timeRemoval(entry, status)
     if (this.isOpen) this.registrar.put(entry.key, entry.isOverdue ? undefined : entry.record)
   }
 
+  /** The shortest `removeAfterMs` of the service's own critical checks applies. */
   private timeRemoval(entry: Entry, status: Status): void {
-    const { removeAfterMs, id } = entry.definition
-    if (status !== 'critical' || removeAfterMs === undefined) {
-      entry.removal?.cancel()
-      entry.removal = undefined
-      entry.isOverdue = false
-      return
-    }
-    entry.removal ??= this.ports.timers.after(removeAfterMs, () => {
+    const failing = entry.monitors.filter((each) => each.status === 'critical')
+    const afterMs = Math.min(...failing.flatMap(({ check }) => check.removeAfterMs ?? []))
+    const isTimed = status === 'critical' && Number.isFinite(afterMs)
+    if (isTimed && afterMs === entry.removal?.afterMs) return
+    entry.removal?.timer.cancel()
+    entry.removal = undefined
+    entry.isOverdue = false
+    if (!isTimed) return
+    const { id } = entry.definition
+    const timer = this.ports.timers.after(afterMs, () => {
       this.ports.logger.warn(`${id} has been critical for too long, and is removed`)
       entry.isOverdue = true
       this.publish(entry)
       entry.onOverdue?.()
     })
+    entry.removal = { afterMs, timer }
   }
 }
 
 function stop({ monitors, removal }: Entry): void {
-  removal?.cancel()
+  removal?.timer.cancel()
   for (const monitor of monitors) monitor.close()
 }
