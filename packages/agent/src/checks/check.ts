@@ -20,7 +20,7 @@ export type CheckTarget =
   | { readonly type: 'ttl'; readonly ttlMs: number }
 
 export interface Check {
-  /** Unique on its host. */
+  /** Names the check in reports and sessions. */
   readonly id: string
   readonly target: CheckTarget
   readonly everyMs: number

@@ -44,11 +44,11 @@ export function localRoutes(local: LocalHost): Routes {
     status: CheckResult['status'],
     output: unknown,
   ): Promise<Answer> => {
-    const monitor = services.monitor(id)
-    if (monitor === undefined) throw new HttpError(404, `Unknown check ID ${JSON.stringify(id)}`)
+    const monitors = services.monitors(id)
+    if (monitors.length === 0) throw new HttpError(404, `Unknown check ID ${JSON.stringify(id)}`)
     const result = { status, output: String(output ?? '').slice(0, OUTPUT_CHARACTERS_MAX) }
-    const isChange = monitor.status !== status
-    if (!monitor.report(result)) {
+    const isChange = monitors.some((each) => each.status !== status)
+    if (!monitors.map((each) => each.report(result)).includes(true)) {
       throw new HttpError(400, `the check ${JSON.stringify(id)} does not have a TTL`)
     }
     if (isChange) await local.savedReports.written

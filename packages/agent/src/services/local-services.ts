@@ -58,6 +58,11 @@ export class LocalServices {
     return [...this.all().flatMap(({ monitors }) => monitors), ...this.hostMonitors.values()]
   }
 
+  /** All checks with this id. Programs may give the checks of several services the same id. */
+  monitors(checkId: string): CheckRunner[] {
+    return this.allMonitors().filter(({ check }) => check.id === checkId)
+  }
+
   monitor(checkId: string): CheckRunner | undefined {
     for (const { monitors } of this.entries.values()) {
       const found = monitors.find(({ check }) => check.id === checkId)

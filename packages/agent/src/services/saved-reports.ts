@@ -39,21 +39,23 @@ export class SavedReports {
   async load(): Promise<void> {
     const { path, services, ports } = this
     if (path === undefined) return
-    const monitors = new Map(services.allMonitors().map((each) => [each.check.id, each]))
+    const monitors = services.allMonitors()
     try {
       const saved = JSON.parse(String(await ports.disk.readFile(path)))
       for (const [id, status, output, atMs] of saved.reports as SavedReport[]) {
         if (!STATUSES.includes(status) || !Number.isFinite(atMs)) continue
         // If the clock was set back, the report gets its full TTL, but no more.
         const ageMs = Math.max(0, ports.clock.wallMs() - atMs)
-        monitors.get(id)?.report({ status, output: String(output) }, ageMs)
+        for (const each of monitors) {
+          if (each.check.id === id) each.report({ status, output: String(output) }, ageMs)
+        }
       }
     } catch (error) {
       const { code, message } = error as NodeJS.ErrnoException
       if (code !== 'ENOENT') ports.logger.warn('ignored the saved reports', { path, message })
     }
     services.onReport = (isChange) => (isChange ? this.save() : this.saveSoon())
-    if ([...monitors.values()].some(({ reportAgeMs }) => reportAgeMs !== undefined)) this.saveSoon()
+    if (monitors.some(({ reportAgeMs }) => reportAgeMs !== undefined)) this.saveSoon()
   }
 
   /** Writes what is not in the file yet. Call it before the checks are removed. */
