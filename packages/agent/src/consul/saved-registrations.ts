@@ -98,12 +98,13 @@ export class SavedRegistrations {
     guard(definition.checks)
     this.refuseSettings(definition.id)
     const isReplaced = (id: string) => replacesChecks || definition.checks.some((c) => c.id === id)
+    const undo = this.undoOf(definition.id)
     this.forgetChecks(definition.id, isReplaced)
     const { key } = this.register(body, definition)
     await Promise.all([this.file.save(), this.registrar.tried(REFUSAL_WAIT_MS)])
     const failure = this.registrar.failures.get(key)
     if (!isRefusal(failure)) return
-    await this.remove(definition.id)
+    if (this.bodies.get(definition.id)?.body === body) await undo()
     throw failure
   }
 
@@ -171,6 +172,22 @@ export class SavedRegistrations {
       this.ports.logger.warn('ignored fields of a registration', { reasons })
     }
     return result
+  }
+
+  /** Returns a function that restores the service as the cluster has it now, or removes it. */
+  private undoOf(id: string): () => Promise<void> {
+    const before = this.bodies.get(id)
+    if (before === undefined || !this.registrar.isWritten(this.services.get(id)!.key)) {
+      return () => this.remove(id)
+    }
+    const added = [...this.checks].filter(([, { serviceId }]) => serviceId === id)
+    const removed = before.definition.checks.filter((each) => this.removedChecks.has(each.id))
+    return () => {
+      for (const [checkId, each] of added) this.checks.set(checkId, each)
+      for (const each of removed) this.removedChecks.add(each.id)
+      this.register(before.body, before.definition)
+      return this.file.save()
+    }
   }
 
   private register(body: unknown, definition: Definition) {
