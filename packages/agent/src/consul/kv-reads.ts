@@ -54,7 +54,7 @@ export function listKeys(reading: ReadContext, request: Request, given: string):
   // consul-template leaves out the slash at the end.
   const prefix = copies.find(given) ? given : `${given}/`
   const copy = copies.covering(prefix)
-  const topic = Topic.mirror(copy.prefix)
+  const topic = copies.topicOfPrefix(prefix)
   const answerOf = (keys: readonly string[], pairOf: (key: string) => Pair): Answer => {
     if (keys.length === 0) return { status: 404 }
     if (!request.query.has('keys')) return pairsAnswer(reading, keys.map(pairOf))

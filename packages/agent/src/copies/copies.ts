@@ -34,6 +34,8 @@ export interface CopiesOptions extends Pick<MirrorOptions, 'from' | 'token' | 't
 
 /** A disconnected mirror reports each failed attempt. At most one report per interval is logged. */
 const PROBLEM_EVERY_MS = 60_000
+/** Further prefixes share the index of their mirror, so any change in it ends their queries. */
+const LISTED_MAX = 1_000
 
 /**
  * The agent's local data: one `Copy` (a mirror) per key prefix. The changes of the mirrors update
@@ -58,6 +60,8 @@ export class Copies {
   /** Resolves when each of `all` is complete or has failed. */
   readonly filled: Promise<unknown>
   private readonly versions: Versions
+  /** The prefixes that clients have listed, and that have an index of their own. */
+  private readonly listed = new Set<string>()
 
   constructor(
     private readonly client: Pick<CassioClient, 'mirror'>,
@@ -108,6 +112,16 @@ export class Copies {
     throw new HttpError(403, `this agent has only ${prefixes}; start it with --mirror PREFIX`)
   }
 
+  /** The topic of a query that lists the keys with this prefix. @throws as `covering`. */
+  topicOfPrefix(prefix: string): string {
+    const copy = this.covering(prefix)
+    if (prefix !== copy.prefix && !this.listed.has(prefix) && this.listed.size < LISTED_MAX) {
+      this.listed.add(prefix)
+      this.raise(Topic.prefix(prefix))
+    }
+    return Topic.prefix(this.listed.has(prefix) ? prefix : copy.prefix)
+  }
+
   /** Reads a key of `locks`. Also returns undefined while that mirror is loading or has failed. */
   lockValue(key: string): unknown {
     const mirror = this.locks?.mirror
@@ -126,13 +140,17 @@ export class Copies {
   indexOfVersion(key: string, read: Version): number {
     const copy = this.covering(key)
     const copied = { stamp: copy.stored(key)?.stamp, holder: this.holders.get(key) }
-    return this.onRead(copy, key, read, copied)
+    const { index, isChange } = this.versions.onRead(key, read, copied, this.ports.clock.wallMs())
+    if (isChange) this.raisePrefixes(copy, key)
+    return index
   }
 
   /** Records a semaphore's sessions as read from the cluster, in case the mirrors miss a change. */
   onContenders(folder: string, sessions: readonly string[]): void {
     const read = { stamp: sessions.join() || undefined }
-    this.onRead(this.covering(folder), contendersKey(folder), read, { stamp: undefined })
+    const [key, wallMs] = [contendersKey(folder), this.ports.clock.wallMs()]
+    const { isChange } = this.versions.onRead(key, read, { stamp: undefined }, wallMs)
+    if (isChange) this.raisePrefixes(this.covering(folder), folder)
   }
 
   /** Returns the stamp of the key's version with this `index`; undefined for an outdated index. */
@@ -160,11 +178,10 @@ export class Copies {
     await Promise.all([...this.all, this.locks].map((copy) => copy?.mirror.close()))
   }
 
-  /** Returns the index of the version `read`. A changed version wakes queries that list keys. */
-  private onRead(copy: Copy, key: string, read: Version, copied: Version): number {
-    const { index, isChange } = this.versions.onRead(key, read, copied, this.ports.clock.wallMs())
-    if (isChange) this.raise(Topic.mirror(copy.prefix))
-    return index
+  /** Wakes the queries whose listings include the key. */
+  private raisePrefixes(copy: Copy, key: string): void {
+    this.raise(Topic.prefix(copy.prefix))
+    for (const prefix of this.listed) if (key.startsWith(prefix)) this.raise(Topic.prefix(prefix))
   }
 
   private open(prefix: string): Copy {
@@ -188,7 +205,7 @@ export class Copies {
   private async follow(copy: Copy, onComplete = () => {}): Promise<void> {
     const onKey = (key: string, exists: boolean) => {
       this.raise(Topic.key(key), exists)
-      this.raise(Topic.mirror(copy.prefix))
+      this.raisePrefixes(copy, key)
       if (copy === this.locks) this.onLockKey(key)
       this.options.onKey(key, exists)
     }
@@ -218,7 +235,7 @@ export class Copies {
     const copy = this.find(key)
     if (copy === undefined) return
     this.raise(Topic.key(key), copy.stored(key) !== undefined)
-    this.raise(Topic.mirror(copy.prefix))
+    this.raisePrefixes(copy, key)
   }
 
   private onChange(change: CatalogChange): void {

@@ -69,6 +69,6 @@ export const Topic = Object.freeze({
   sessions: 'sessions',
   service: (name: string) => `service ${name.toLowerCase()}`,
   key: (key: string) => `key ${key}`,
-  /** Any key of the mirror with this prefix. */
-  mirror: (prefix: string) => `mirror ${prefix}`,
+  /** Any key with this prefix. */
+  prefix: (prefix: string) => `prefix ${prefix}`,
 })

@@ -1,0 +1,106 @@
+import { grant, passwordOf, withAccess } from '../../../kv/test/cluster/access/support'
+import { withCluster } from '../../../kv/test/node/support'
+import { ANY_SIZE } from '../any-size'
+import { type Reply, SimHost } from '../world'
+
+const REGISTER = 'PUT /v1/agent/service/register'
+const ADD_CHECK = 'PUT /v1/agent/check/register'
+const PROBE = { HTTP: 'http://localhost:8080/', Interval: '1s' }
+
+/** The status of each instance of `web`, after some time has passed. */
+async function statusesAfter(host: SimHost, ms: number): Promise<string[]> {
+  await host.cluster.advance(ms)
+  const { json } = await host.ask('GET /v1/health/checks/web')
+  return json.map((each: Reply['json']) => each.Status)
+}
+
+test('consul: a check is registered again: it keeps its status, and its sessions', async () => {
+  await withCluster(ANY_SIZE, async (cluster) => {
+    const host = new SimHost(cluster, 'h1')
+    await host.agent({ writable: ['app/'] })
+    const Check = { ...PROBE, SuccessBeforePassing: 3, FailuresBeforeCritical: 3 }
+    await host.ask(REGISTER, { Name: 'web', Check })
+    await cluster.advance(3_000)
+    await host.ask('PUT /v1/session/create', { Checks: ['service:web'] })
+    const seen: string[] = []
+    for (const code of [200, 500]) {
+      host.code = code
+      await host.ask(REGISTER, { Name: 'web', Tags: [String(code)], Check })
+      seen.push(...(await statusesAfter(host, 800)))
+    }
+    const sessions = (await host.ask('GET /v1/session/list')).json
+    await host.ask(`${REGISTER}?replace-existing-checks`, { Name: 'web' })
+    for (const code of [500, 0]) {
+      host.code = code
+      await host.ask(ADD_CHECK, { Name: 'disk', ...PROBE })
+      seen.push(...(await statusesAfter(host, 500)))
+    }
+    expect([sessions.length, seen]).toEqual([1, ['passing', 'passing', 'critical', 'critical']])
+  })
+})
+
+test('consul: a critical check removes its service only if that check asks for it', async () => {
+  await withCluster(ANY_SIZE, async (cluster) => {
+    const host = new SimHost(cluster, 'h1')
+    await host.agent()
+    const alive = { TTL: '5s', Status: 'passing', DeregisterCriticalServiceAfter: '2s' }
+    host.code = 503
+    await host.ask(REGISTER, { Name: 'web', Checks: [alive, PROBE] })
+    expect(await statusesAfter(host, 6_000)).toEqual(['critical'])
+    expect(await statusesAfter(host, 2_000)).toEqual([])
+  })
+})
+
+test('consul: two services have one check id: a report reaches both', async () => {
+  await withCluster(ANY_SIZE, async (cluster) => {
+    const host = new SimHost(cluster, 'h1')
+    const agent = await host.agent({ directory: '/agent' })
+    const Check = { CheckID: 'beat', TTL: '1h' }
+    for (const ID of ['old', 'new']) await host.ask(REGISTER, { ID, Name: 'web', Check })
+    await host.ask('PUT /v1/agent/check/pass/beat')
+    expect(await statusesAfter(host, 1_000)).toEqual(['passing', 'passing'])
+    await cluster.run(agent.close())
+    await host.agent({ directory: '/agent' })
+    expect(await statusesAfter(host, 2_000)).toEqual(['passing', 'passing'])
+  })
+})
+
+test('consul: a change of a service is refused: the earlier registration stays', async () => {
+  await withAccess(async (world, cluster) => {
+    const grants = [grant('read', ''), grant('write', 'services/web/'), grant('write', 'hosts/')]
+    await world.add('web', ...grants)
+    const host = new SimHost(cluster, 'h1')
+    const tls = { ca: await cluster.run(cluster.ca()) }
+    await host.agent({}, { user: 'web', password: passwordOf('web'), tls })
+    await cluster.advance(2_000)
+    await host.ask(REGISTER, { ID: 'a', Name: 'web' })
+    await host.ask(ADD_CHECK, { Name: 'beat', ServiceID: 'a', TTL: '1h' })
+    await host.ask('PUT /v1/agent/check/warn/beat')
+    const refused = await host.ask(REGISTER, { ID: 'a', Name: 'db' })
+    expect([refused.status, await statusesAfter(host, 1_000)]).toEqual([403, ['warning']])
+  }, ANY_SIZE)
+})
+
+test.each(['', '&stale'])(
+  'consul: a blocking query on a folder%s: only a change in that folder ends it',
+  async (mode) => {
+    await withCluster(ANY_SIZE, async (cluster) => {
+      const host = new SimHost(cluster, 'h1')
+      await host.agent({ writable: ['app/'] })
+      await cluster.advance(1_000)
+      // While the agent has a session, a listing without `stale` is read from the cluster.
+      await host.ask('PUT /v1/session/create')
+      await host.ask('PUT /v1/kv/app/a/1', 'v')
+      const list = `GET /v1/kv/app/a/?recurse${mode}`
+      const { index } = await host.ask(list)
+      const waiting = host.send(`${list}&index=${index}`)
+      await cluster.advance(100)
+      await host.ask('PUT /v1/kv/app/b/1', 'v')
+      await host.ask('DELETE /v1/kv/app/b/1')
+      await cluster.advance(100)
+      await host.ask('DELETE /v1/kv/app/a/1')
+      const last = await cluster.run(waiting, 1_000)
+      expect([last.status, last.index > index]).toEqual([404, true])
+    })
+  },
+)
