@@ -73,7 +73,7 @@ export class LocalServices {
 
   /**
    * Adds a service, or replaces the one with its id. The old record stays listed until the new
-   * checks have results. A ttl check keeps its status, and so does any check with the same target.
+   * checks have results.
    * @param onOverdue Called when the service has been critical for `removeAfterMs`.
    * @throws CassioError CASSIO_REFUSED beyond `SERVICES_MAX`.
    */
@@ -84,15 +84,13 @@ export class LocalServices {
       throw new CassioError('CASSIO_REFUSED', `a host has at most ${SERVICES_MAX} services`)
     }
     const key = serviceKey({ ...definition, host: this.identity.host })
-    if (before?.key === key) stop(before)
-    else this.remove(definition.id)
+    const running = before?.monitors ?? []
     const monitors = definition.checks.map((check) => {
-      const last = before?.monitors.find((each) => each.check.id === check.id)
-      const initial = last?.status ?? check.initial
-      const isSame = JSON.stringify(last?.check.target) === JSON.stringify(check.target)
-      const assumed = (isSame && last?.status) || check.assumed
-      return this.makeMonitor({ ...check, initial, assumed }, () => this.publish(entry))
+      const last = running.find((each) => each.check.id === check.id)
+      return this.monitorFor(check, last, () => this.publish(this.entries.get(definition.id)!))
     })
+    if (before !== undefined) stop(before, monitors)
+    if (before !== undefined && before.key !== key) this.registrar.put(before.key, undefined)
     const entry: Entry = {
       definition,
       key,
@@ -104,7 +102,7 @@ export class LocalServices {
       onOverdue,
     }
     this.entries.set(definition.id, entry)
-    for (const monitor of monitors) monitor.start()
+    for (const monitor of new Set(monitors)) if (!running.includes(monitor)) monitor.start()
     this.publish(entry)
     return entry
   }
@@ -144,15 +142,12 @@ export class LocalServices {
   /** Adds or replaces a check of the host. @param check Undefined removes it. */
   setHostCheck(id: string, check: Check | undefined): void {
     const before = this.hostMonitors.get(id)
+    const monitor = check && this.monitorFor(check, before, () => this.publishAll())
+    if (monitor === before) return
     before?.close()
-    this.hostMonitors.delete(id)
-    if (check !== undefined) {
-      const initial = before?.status ?? check.initial
-      const assumed = before?.status ?? check.assumed
-      const monitor = this.makeMonitor({ ...check, initial, assumed }, () => this.publishAll())
-      this.hostMonitors.set(id, monitor)
-      monitor.start()
-    }
+    if (monitor === undefined) this.hostMonitors.delete(id)
+    else this.hostMonitors.set(id, monitor)
+    monitor?.start()
     this.publishAll()
   }
 
@@ -174,8 +169,19 @@ export class LocalServices {
     for (const monitor of this.hostMonitors.values()) monitor.close()
   }
 
-  private makeMonitor(check: Check, onChange: () => void): CheckRunner {
-    return new CheckRunner(check, this.ports, onChange, (isChange) => this.onReport?.(isChange))
+  /**
+   * Returns the runner that follows `last`. An unchanged probe keeps running, so that its failures
+   * add up however often it is registered. A ttl check keeps its status and gets a new TTL. Any
+   * other check keeps its status if it has the same target.
+   */
+  private monitorFor(check: Check, last: CheckRunner | undefined, onChange: () => void) {
+    const textOf = ({ initial: _, assumed: __, ...terms }: Check) => JSON.stringify(terms)
+    if (last && check.target.type !== 'ttl' && textOf(last.check) === textOf(check)) return last
+    const isSame = JSON.stringify(last?.check.target) === JSON.stringify(check.target)
+    const initial = last?.status ?? check.initial
+    const assumed = (isSame && last?.status) || check.assumed
+    const onReport = (isChange: boolean) => this.onReport?.(isChange)
+    return new CheckRunner({ ...check, initial, assumed }, this.ports, onChange, onReport)
   }
 
   private publishAll(): void {
@@ -227,7 +233,7 @@ export class LocalServices {
   }
 }
 
-function stop({ monitors, removal }: Entry): void {
+function stop({ monitors, removal }: Entry, kept: readonly CheckRunner[] = []): void {
   removal?.timer.cancel()
-  for (const monitor of monitors) monitor.close()
+  for (const monitor of monitors) if (!kept.includes(monitor)) monitor.close()
 }

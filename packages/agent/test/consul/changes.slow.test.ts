@@ -104,3 +104,20 @@ test.each(['', '&stale'])(
     })
   },
 )
+
+test.each([
+  [REGISTER, (Check: object, i: number) => ({ Name: 'web', Tags: [`t${i}`], Check })],
+  [ADD_CHECK, (check: object) => ({ Name: 'disk', ...check })],
+])('consul: %s is repeated while the check fails: the failures add up', async (line, bodyOf) => {
+  await withCluster(ANY_SIZE, async (cluster) => {
+    const host = new SimHost(cluster, 'h1')
+    await host.agent()
+    await host.ask(REGISTER, { Name: 'web' })
+    for (let i = 0; i < 8; i += 1) {
+      await host.ask(line, bodyOf({ ...PROBE, FailuresBeforeCritical: 3 }, i))
+      await cluster.advance(700)
+      host.code = 500
+    }
+    expect(await statusesAfter(host, 0)).toEqual(['critical'])
+  })
+})
