@@ -22,7 +22,8 @@ export interface LocalService {
 }
 
 interface Entry extends LocalService {
-  removal: { readonly afterMs: number; readonly timer: Timer } | undefined
+  /** A timer for each `removeAfterMs` among the service's own critical checks. */
+  readonly removals: Map<number, { readonly timer: Timer; isDue: boolean }>
   readonly onOverdue: (() => void) | undefined
 }
 
@@ -98,7 +99,7 @@ export class LocalServices {
       record: undefined,
       maintenance: before?.maintenance,
       isOverdue: false,
-      removal: undefined,
+      removals: new Map(),
       onOverdue,
     }
     this.entries.set(definition.id, entry)
@@ -208,32 +209,34 @@ export class LocalServices {
     const why = status === 'maintenance' && reason ? { reason } : {}
     const rest = { ...why, ...optionalFields(entry.definition) }
     entry.record = { id, name, host, address, port, tags, meta, status, ...rest }
-    this.timeRemoval(entry, status)
+    this.timeRemovals(entry, status)
     if (this.isOpen) this.registrar.put(entry.key, entry.isOverdue ? undefined : entry.record)
   }
 
-  /** The shortest `removeAfterMs` of the service's own critical checks applies. */
-  private timeRemoval(entry: Entry, status: Status): void {
-    const failing = entry.monitors.filter((each) => each.status === 'critical')
-    const afterMs = Math.min(...failing.flatMap(({ check }) => check.removeAfterMs ?? []))
-    const isTimed = status === 'critical' && Number.isFinite(afterMs)
-    if (isTimed && afterMs === entry.removal?.afterMs) return
-    entry.removal?.timer.cancel()
-    entry.removal = undefined
-    entry.isOverdue = false
-    if (!isTimed) return
-    const { id } = entry.definition
-    const timer = this.ports.timers.after(afterMs, () => {
-      this.ports.logger.warn(`${id} has been critical for too long, and is removed`)
-      entry.isOverdue = true
-      this.publish(entry)
-      entry.onOverdue?.()
-    })
-    entry.removal = { afterMs, timer }
+  private timeRemovals(entry: Entry, status: Status): void {
+    const { removals, monitors, definition } = entry
+    const failing = monitors.filter((each) => status === 'critical' && each.status === 'critical')
+    const delaysMs = failing.flatMap(({ check }) => check.removeAfterMs ?? [])
+    for (const [ms, { timer }] of removals) {
+      if (delaysMs.includes(ms)) continue
+      timer.cancel()
+      removals.delete(ms)
+    }
+    for (const ms of delaysMs) {
+      if (removals.has(ms)) continue
+      const timer = this.ports.timers.after(ms, () => {
+        this.ports.logger.warn(`${definition.id} has been critical for too long, and is removed`)
+        removals.get(ms)!.isDue = true
+        this.publish(entry)
+        entry.onOverdue?.()
+      })
+      removals.set(ms, { timer, isDue: false })
+    }
+    entry.isOverdue = [...removals.values()].some(({ isDue }) => isDue)
   }
 }
 
-function stop({ monitors, removal }: Entry, kept: readonly CheckRunner[] = []): void {
-  removal?.timer.cancel()
+function stop({ monitors, removals }: Entry, kept: readonly CheckRunner[] = []): void {
+  for (const { timer } of removals.values()) timer.cancel()
   for (const monitor of monitors) if (!kept.includes(monitor)) monitor.close()
 }

@@ -121,3 +121,18 @@ test.each([
     expect(await statusesAfter(host, 0)).toEqual(['critical'])
   })
 })
+
+test('consul: one check stays critical while another flaps: its service is removed', async () => {
+  await withCluster(ANY_SIZE, async (cluster) => {
+    const host = new SimHost(cluster, 'h1')
+    await host.agent()
+    const dead = { TTL: '1h', DeregisterCriticalServiceAfter: '6s' }
+    const flapping = { ...PROBE, DeregisterCriticalServiceAfter: '4s' }
+    await host.ask(REGISTER, { Name: 'web', Checks: [dead, flapping] })
+    for (const code of [500, 200, 500, 200]) {
+      host.code = code
+      await cluster.advance(2_000)
+    }
+    expect(await statusesAfter(host, 0)).toEqual([])
+  })
+})
