@@ -74,10 +74,7 @@ export function parseRegistration(body: unknown, terms: FormTerms): Definition {
   const record = { ...plain, ...weights, ...ifValid(taggedAddressesOf(fields)) }
   const mistakes = new Mistakes()
   mistakes.all.push(...problemsOf(record))
-  const given = [fields.check ?? [], fields.checks ?? []]
-    .flat()
-    .map((each) => fieldsOf(each, 'a check'))
-    .filter((each) => Object.keys(each).length > 0)
+  const given = checksOf(fields)
   if (given.length > CHECKS_MAX) mistakes.all.push(`a service has at most ${CHECKS_MAX} checks`)
   const checks = given
     .slice(0, CHECKS_MAX)
@@ -98,6 +95,24 @@ export function parseCheckRegistration(body: unknown, terms: FormTerms): CheckRe
   const check = parseCheck(fields, textOf(id ?? fields.name), terms, mistakes)
   refuseProblems(mistakes.all)
   return { check, serviceId: serviceid === undefined ? undefined : textOf(serviceid) }
+}
+
+/** Returns a valid body of `parseRegistration` without some checks. The others keep their ids. */
+export function withoutChecks(body: unknown, { checks }: Definition, ids: readonly string[]) {
+  const fields = fieldsOf(body, 'the body')
+  const all = checksOf(fields).map((each, i) => ({ ...each, checkid: checks[i]!.id }))
+  return {
+    ...fields,
+    check: undefined,
+    checks: all.filter(({ checkid }) => !ids.includes(checkid)),
+  }
+}
+
+function checksOf({ check, checks }: Fields): Fields[] {
+  return [check ?? [], checks ?? []]
+    .flat()
+    .map((each) => fieldsOf(each, 'a check'))
+    .filter((each) => Object.keys(each).length > 0)
 }
 
 /** Reports each reason to `onIgnored`. @returns whether there was any. */

@@ -11,6 +11,7 @@ import {
   type FormTerms,
   parseCheckRegistration,
   parseRegistration,
+  withoutChecks,
 } from './registration-form'
 
 /** A registration waits this long for the cluster, so that the caller learns of a refusal. */
@@ -22,7 +23,7 @@ interface Saved {
   readonly maintenance: readonly (readonly [id: string, reason: string])[]
   /** The bodies of the checks that were registered separately from their service. */
   readonly checks?: readonly unknown[]
-  /** The ids of the checks in `bodies` that were deregistered. */
+  /** The ids of the checks in `bodies` that were deregistered. Only older releases write it. */
   readonly removedChecks?: readonly string[]
   readonly hostMaintenance?: string | undefined
 }
@@ -42,7 +43,6 @@ const WARNINGS_MAX = 100
 export class SavedRegistrations {
   private readonly bodies = new Map<string, { body: unknown; definition: Definition }>()
   private readonly checks = new Map<string, CheckRegistration & { body: unknown }>()
-  private readonly removedChecks = new Set<string>()
   private readonly warnings = new Set<string>()
   private readonly file: SavedFile
 
@@ -75,8 +75,8 @@ export class SavedRegistrations {
           }
         }
       }
-      for (const id of saved.removedChecks ?? []) this.removedChecks.add(id)
       each(saved.bodies, (body) => this.register(body, parseRegistration(body, terms)))
+      for (const id of this.bodies.keys()) this.dropChecks(id, saved.removedChecks ?? [])
       each(saved.checks ?? [], (body) =>
         this.registerCheck(body, parseCheckRegistration(body, terms)),
       )
@@ -130,17 +130,11 @@ export class SavedRegistrations {
     if (this.services.monitor(id) === undefined) {
       throw new HttpError(404, `Unknown check ID ${JSON.stringify(id)}`)
     }
-    const serviceId = this.ownerOf(id)
-    if (serviceId === undefined) {
-      this.checks.delete(id)
-      this.services.setHostCheck(id, undefined)
-      return this.file.save()
-    }
-    this.refuseSettings(serviceId)
-    const { definition } = this.bodies.get(serviceId)!
+    const owners = this.ownersOf(id)
+    for (const owner of owners) this.refuseSettings(owner)
     this.checks.delete(id)
-    if (definition.checks.some((each) => each.id === id)) this.removedChecks.add(id)
-    this.apply(definition)
+    this.services.setHostCheck(id, undefined)
+    for (const owner of owners) this.dropChecks(owner, [id])
     return this.file.save()
   }
 
@@ -181,10 +175,8 @@ export class SavedRegistrations {
       return () => this.remove(id)
     }
     const added = [...this.checks].filter(([, { serviceId }]) => serviceId === id)
-    const removed = before.definition.checks.filter((each) => this.removedChecks.has(each.id))
     return () => {
       for (const [checkId, each] of added) this.checks.set(checkId, each)
-      for (const each of removed) this.removedChecks.add(each.id)
       this.register(before.body, before.definition)
       return this.file.save()
     }
@@ -197,12 +189,18 @@ export class SavedRegistrations {
     return service
   }
 
-  /** Runs a service with its original checks, minus those deregistered, plus those added since. */
+  /** Takes checks out of a service's body, and runs the service without them. */
+  private dropChecks(serviceId: string, ids: readonly string[]): void {
+    const { body, definition } = this.bodies.get(serviceId)!
+    const checks = definition.checks.filter(({ id }) => !ids.includes(id))
+    const isSame = checks.length === definition.checks.length
+    this.register(isSame ? body : withoutChecks(body, definition, ids), { ...definition, checks })
+  }
+
+  /** Runs a service with the checks of its body, plus those added since. */
   private apply(definition: Definition) {
     const added = [...this.checks.values()].filter(({ serviceId }) => serviceId === definition.id)
-    const checks = definition.checks.filter(
-      ({ id }) => !this.removedChecks.has(id) && !added.some(({ check }) => check.id === id),
-    )
+    const checks = definition.checks.filter(({ id }) => !added.some(({ check }) => check.id === id))
     const whole = { ...definition, checks: [...checks, ...added.map(({ check }) => check)] }
     return this.services.add(whole, () => void this.remove(definition.id))
   }
@@ -216,7 +214,9 @@ export class SavedRegistrations {
     }
     if (serviceId !== undefined) this.refuseSettings(serviceId)
     const exists = services.monitor(check.id) !== undefined
-    const isMoved = exists && this.ownerOf(check.id) !== serviceId
+    const owners = this.ownersOf(check.id)
+    const isMoved =
+      exists && (service ? !owners.includes(service.definition.id) : owners.length > 0)
     const count = service?.monitors.length ?? services.hostMonitors.size
     const countMax = service === undefined ? HOST_CHECKS_MAX : CHECKS_MAX
     if ((!exists || isMoved) && count >= countMax) {
@@ -229,15 +229,12 @@ export class SavedRegistrations {
     else this.apply(this.bodies.get(serviceId)!.definition)
   }
 
-  private ownerOf(checkId: string): string | undefined {
+  private ownersOf(checkId: string): string[] {
     const has = ({ checks }: Definition) => checks.some(({ id }) => id === checkId)
-    return this.services.all().find(({ definition }) => has(definition))?.definition.id
+    return this.services.all().flatMap(({ definition }) => (has(definition) ? definition.id : []))
   }
 
   private forgetChecks(serviceId: string, isChosen: (checkId: string) => boolean): void {
-    for (const { id } of this.bodies.get(serviceId)?.definition.checks ?? []) {
-      this.removedChecks.delete(id)
-    }
     for (const [id, each] of this.checks) {
       if (each.serviceId === serviceId && isChosen(id)) this.checks.delete(id)
     }
@@ -262,7 +259,6 @@ export class SavedRegistrations {
       bodies: [...this.bodies.values()].map(({ body }) => body),
       maintenance,
       checks: [...this.checks.values()].map(({ body }) => body),
-      removedChecks: [...this.removedChecks],
       hostMaintenance: this.services.hostMaintenance,
     }
   }

@@ -136,3 +136,35 @@ test('consul: one check stays critical while another flaps: its service is remov
     expect(await statusesAfter(host, 0)).toEqual([])
   })
 })
+
+test('consul: a check is deregistered: a later service with its id has the check', async () => {
+  await withCluster(ANY_SIZE, async (cluster) => {
+    const host = new SimHost(cluster, 'h1')
+    const agent = await host.agent({ directory: '/agent' })
+    const Checks = [{ CheckID: 'beat', TTL: '1h' }, PROBE]
+    const checkIds = async () => Object.keys((await host.ask('GET /v1/agent/checks')).json).sort()
+    for (const ID of ['a', 'b']) await host.ask(REGISTER, { ID, Name: 'web', Checks })
+    await host.ask('PUT /v1/agent/check/deregister/beat')
+    await host.ask(REGISTER, { ID: 'c', Name: 'web', Checks })
+    expect(await statusesAfter(host, 1_000)).toEqual(['passing', 'passing', 'critical'])
+    const before = await checkIds()
+    await cluster.run(agent.close())
+    await host.agent({ directory: '/agent' })
+    expect(await statusesAfter(host, 2_000)).toEqual(['passing', 'passing', 'critical'])
+    expect(await checkIds()).toEqual(before)
+  })
+})
+
+test('consul: a saved file lists deregistered checks: they stay deregistered', async () => {
+  await withCluster(ANY_SIZE, async (cluster) => {
+    const host = new SimHost(cluster, 'h1')
+    const agent = await host.agent({ directory: '/agent' })
+    await cluster.run(agent.close())
+    const bodies = [{ Name: 'web', Checks: [{ TTL: '1h' }, PROBE] }]
+    const saved = JSON.stringify({ bodies, maintenance: [], removedChecks: ['service:web:1'] })
+    const file = await cluster.run(host.ports.disk.open('/agent/registered.json', 'create'))
+    await cluster.run(file.append([Buffer.from(saved)]).then(() => file.close()))
+    await host.agent({ directory: '/agent' })
+    expect(Object.keys((await host.ask('GET /v1/agent/checks')).json)).toEqual(['service:web:2'])
+  })
+})
