@@ -81,6 +81,31 @@ test('render: --run starts a server: it outlives the renderer, and can print', a
   await has('alive', 'yes\n')
 })
 
+/** Starts an agent with the files a and b, which get these texts and have the same commands. */
+function agentWithTwoFiles(texts: readonly string[], check: string): Program {
+  const items = ['a', 'b'].map((file, i) => {
+    writeFileSync(path(file), 'old ')
+    writeFileSync(path(`t${file}`), texts[i]!)
+    return { template: `t${file}`, file, check: `sleep 0.3; ${check}`, run: 'cat a b >> loaded' }
+  })
+  writeFileSync(path('agent.yaml'), JSON.stringify({ files: items }))
+  return start(
+    `agent --config agent.yaml --listen ${LOCAL_HOST}:0 --dns off --address ${LOCAL_HOST}`,
+  )
+}
+
+deepTest('agent: one of two files of a program is bad: only the other is loaded', async () => {
+  const agent = agentWithTwoFiles(['good ', 'typo '], '! grep typo a b')
+  await agent.says('a file was written')
+  expect([await agent.stop('SIGTERM'), read('loaded')]).toEqual([0, 'good old '])
+})
+
+deepTest('agent: two files pass their check only together: both are written', async () => {
+  const agent = agentWithTwoFiles(['new ', 'new '], 'cmp a b')
+  await has('loaded', 'new new new new ')
+  expect(await agent.stop('SIGTERM')).toBe(0)
+})
+
 const canMount = spawnSync('unshare', ['-rm', 'true']).status === 0
 testIf(canMount, 'this user cannot mount')(
   'render: a file mounted in a read-only directory: it is overwritten, and restored',

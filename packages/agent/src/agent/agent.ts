@@ -40,7 +40,7 @@ import { Registrar } from '../services/registrar'
 import type { HostPorts } from '../services/registration'
 import { SavedReports } from '../services/saved-reports'
 import { Datacenters } from './datacenters'
-import { openFile, type RenderedFile } from './files'
+import { openFile, type RenderedFile, withTurns } from './files'
 import {
   LISTENER_TOKEN,
   type ListenerCredentials,
@@ -309,7 +309,7 @@ export class Agent {
     await this.savedReports.load()
     // Listen first: a second agent on this host must fail before it takes over the host's lease.
     await this.listen()
-    for (const file of this.options.files ?? []) {
+    for (const file of withTurns(this.options.files ?? [])) {
       const ports = { ...this.ports, files: this.ports.files! }
       this.renderers.push(await openFile(file, host, this.client, this.copies, ports))
     }

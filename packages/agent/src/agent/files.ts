@@ -6,6 +6,7 @@ import { type RenderEvent, Renderer } from '../render/renderer'
 import type { FileSettings } from '../render/settings'
 import type { SourceMirror } from '../render/sources'
 import type { Template } from '../render/template'
+import { Turns } from '../render/turns'
 
 /** One file that the agent renders from a template: an item of the setting `files:`. */
 export interface RenderedFile {
@@ -13,9 +14,21 @@ export interface RenderedFile {
   readonly template: Template
 }
 
+/** Gives files the same `Turns` if they have the same check or reload, and so the same program. */
+export function withTurns(files: readonly RenderedFile[]): (RenderedFile & { turns: Turns })[] {
+  const byCommand = new Map<string, Turns>()
+  return files.map((file) => {
+    const { check, run, signal } = file.settings
+    const commands = [run, signal?.pidFile, check].filter((each) => each !== undefined)
+    const turns = commands.map((each) => byCommand.get(each)).find(Boolean) ?? new Turns()
+    for (const command of commands) byCommand.set(command, turns)
+    return { ...file, turns }
+  })
+}
+
 /** Opens a file's renderer. It shares the agent's mirrors, and opens any others that it needs. */
 export function openFile(
-  { settings, template }: RenderedFile,
+  { settings, template, turns }: RenderedFile & { turns: Turns },
   host: string,
   client: CassioClient,
   copies: Copies,
@@ -42,6 +55,7 @@ export function openFile(
     host,
     client,
     mirror,
+    turns,
     ports: { ...ports, logger },
     onEvent: (event) => log(logger, event),
   })

@@ -2,6 +2,7 @@ import type { ConfigFiles } from '@cassiopeia/env'
 import type { Program } from './program'
 import type { RenderBlocker } from './rollout'
 import type { Change, Origin, Target } from './target'
+import type { Turns } from './turns'
 import { VERDICT_KEYS_MAX, type Verdict, valueChanges } from './verdict'
 
 /**
@@ -35,6 +36,7 @@ export class Installer {
   constructor(
     private readonly target: Target,
     private readonly program: Program,
+    private readonly turns: Turns,
     private readonly files: ConfigFiles,
     private readonly host: string,
     private readonly onVerdict: () => void,
@@ -42,6 +44,24 @@ export class Installer {
 
   /** @returns the failure, if any. @throws an I/O error; the caller must then call `finish`. */
   async install(text: string, origin: Origin): Promise<RenderBlocker | undefined> {
+    const { program, turns } = this
+    const check = () => this.prepareAndCheck(text, origin)
+    return (await (program.checksInPlace ? turns.check(check) : check())) ?? this.finish()
+  }
+
+  /** Completes the change that has begun, if there is one. @returns what has failed. */
+  finish(): Promise<RenderBlocker | undefined> {
+    const reloads = (this.target.state.change?.step ?? 'checking') !== 'checking'
+    return reloads ? this.turns.reload(() => this.resume()) : this.resume()
+  }
+
+  async reloadAgain(): Promise<RenderBlocker | undefined> {
+    const failure = await this.turns.reload(() => this.program.reload())
+    if (failure === undefined) await this.target.save({ owesReload: false })
+    return failure
+  }
+
+  private async prepareAndCheck(text: string, origin: Origin): Promise<RenderBlocker | undefined> {
     const { target, program } = this
     const [hadFile, probeFailure] = await Promise.all([target.prepare(text), program.probe()])
     const change: Change = {
@@ -54,11 +74,11 @@ export class Installer {
       ? this.checkInPlace(change)
       : program.check(target.newPath))
     if (failure === undefined) await target.save({ change: { ...change, step: 'reloading' } })
-    return (await this.finish()) ?? failure
+    else await this.resume()
+    return failure
   }
 
-  /** Completes the change that has begun, if there is one. @returns what has failed. */
-  async finish(): Promise<RenderBlocker | undefined> {
+  private async resume(): Promise<RenderBlocker | undefined> {
     const { target } = this
     const { change } = target.state
     let failure: RenderBlocker | undefined
@@ -69,12 +89,6 @@ export class Installer {
     if (change?.step === 'reloading') failure = await this.reload(change)
     if (change?.step === 'restoring') await this.restore(change)
     await target.tidy()
-    return failure
-  }
-
-  async reloadAgain(): Promise<RenderBlocker | undefined> {
-    const failure = await this.program.reload()
-    if (failure === undefined) await this.target.save({ owesReload: false })
     return failure
   }
 

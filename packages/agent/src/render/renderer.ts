@@ -12,6 +12,7 @@ import { type SourceMirror, Sources } from './sources'
 import { Target } from './target'
 import type { Template } from './template'
 import { withFormerTraits } from './traits'
+import { Turns } from './turns'
 import { RENDERS_PREFIX } from './verdict'
 import { VerdictBoard } from './verdict-board'
 
@@ -21,6 +22,7 @@ import { VerdictBoard } from './verdict-board'
  * - `sources`, `query`: read the data from mirrors and SQL; `drafts` renders candidate texts
  * - `data`, `traits`, `verdict`, `rollout`: decide which text becomes the file, and when
  * - `installer`: replaces the file (`target`), then reloads and probes the `program` that reads it
+ * - `turns`: orders the checks and reloads of several files of one program
  * - `file-guard`: decides when to restore a file that another program has changed
  * - `verdict-board`: shares verdicts (reports that a change broke the program) between hosts
  */
@@ -35,6 +37,8 @@ export interface RendererOptions {
   /** Opens a mirror. The renderer closes it. */
   readonly mirror: (prefix: string) => SourceMirror
   readonly ports: RenderPorts
+  /** Shared by the renderers of all files that one program reads. */
+  readonly turns?: Turns | undefined
   /** Writes the first text even if a verdict blocks it, or a list has lost most entries. */
   readonly accept?: boolean | undefined
   readonly onEvent?: ((event: RenderEvent) => void) | undefined
@@ -89,7 +93,7 @@ export class Renderer {
     private readonly target: Target,
     private readonly lock: DiskLock,
   ) {
-    const { settings, ports, host, mirror, client, template } = options
+    const { settings, ports, host, mirror, client, template, turns = new Turns() } = options
     const wake = () => {
       this.retryAtMs = 0
       this.sleeper.wake()
@@ -110,7 +114,9 @@ export class Renderer {
     const names = { name, host, isNeeded: probe !== undefined }
     this.board = new VerdictBoard(names, this.sources, target, client, logger)
     const program = new Program(settings, target.path, ports)
-    this.installer = new Installer(target, program, ports.files, host, () => this.board.publish())
+    this.installer = new Installer(target, program, turns, ports.files, host, () =>
+      this.board.publish(),
+    )
     lock.onLost?.(() => {
       this.obstacle = { kind: 'write', message: 'another process has taken over the file' }
       this.report({ type: 'kept', ...this.obstacle })
