@@ -81,6 +81,13 @@ test('render: --run starts a server: it outlives the renderer, and can print', a
   await has('alive', 'yes\n')
 })
 
+deepTest('render: the file is empty and its program does not run yet: the text stays', async () => {
+  writeFileSync(path('t'), 'text')
+  writeFileSync(path('out'), '', { mode: 0o600 })
+  expect(await start('render t out --once --signal HUP --pid-file pid').ended).toBe(1)
+  expect([read('out'), statSync(path('out')).mode & 0o777]).toEqual(['text', 0o600])
+})
+
 /** Starts an agent with the files a and b, which get these texts and have the same commands. */
 function agentWithTwoFiles(texts: readonly string[], check: string): Program {
   const items = ['a', 'b'].map((file, i) => {

@@ -44,9 +44,20 @@ export class Installer {
 
   /** @returns the failure, if any. @throws an I/O error; the caller must then call `finish`. */
   async install(text: string, origin: Origin): Promise<RenderBlocker | undefined> {
-    const { program, turns } = this
+    const { target, program, turns } = this
     const check = () => this.prepareAndCheck(text, origin)
-    return (await (program.checksInPlace ? turns.check(check) : check())) ?? this.finish()
+    const failure =
+      (await (program.checksInPlace ? turns.check(check) : check())) ?? (await this.finish())
+    const { good, owesReload } = target.state
+    const isDown = failure?.kind === 'reload' && owesReload
+    // An empty file may exist only to set the mode or owner. The program cannot start with it.
+    if (isDown && good === undefined && (await target.read())?.length === 0) {
+      await target.prepare(text)
+      await target.advance()
+      await target.save({ good: origin })
+      await target.tidy()
+    }
+    return failure
   }
 
   /** Completes the change that has begun, if there is one. @returns what has failed. */

@@ -297,8 +297,8 @@ export class Renderer {
     }
     const fromMs = ports.clock.monotonicMs()
     const failure = await this.installer.install(text, good)
-    // If there was no file before, the new one stays unless its check has failed.
-    const isKept = failure === undefined || (present === undefined && failure.kind !== 'check')
+    // The first text may stay despite a failure, so that the program can start.
+    const isKept = this.target.state.good === good
     if (isKept) this.left = { text: Buffer.from(text).toString() }
     this.rollout.took(ports.clock.monotonicMs() - fromMs)
     if (failure !== undefined) {
