@@ -89,11 +89,11 @@ deepTest('render: the file is empty and its program does not run yet: the text s
 })
 
 /** Starts an agent with the files a and b, which get these texts and have the same commands. */
-function agentWithTwoFiles(texts: readonly string[], check: string): Program {
+function agentWithTwoFiles(texts: readonly string[], check: string, run = 'cat a b >> loaded') {
   const items = ['a', 'b'].map((file, i) => {
     writeFileSync(path(file), 'old ')
     writeFileSync(path(`t${file}`), texts[i]!)
-    return { template: `t${file}`, file, check: `sleep 0.3; ${check}`, run: 'cat a b >> loaded' }
+    return { template: `t${file}`, file, check: `sleep 0.3; ${check}`, run }
   })
   writeFileSync(path('agent.yaml'), JSON.stringify({ files: items }))
   return start(
@@ -111,6 +111,13 @@ deepTest('agent: two files pass their check only together: both are written', as
   const agent = agentWithTwoFiles(['new ', 'new '], 'cmp a b')
   await has('loaded', 'new new new new ')
   expect(await agent.stop('SIGTERM')).toBe(0)
+})
+
+deepTest('agent: two files of a program change together: the reloads do not overlap', async () => {
+  const run = 'printf "(" >> loaded; sleep 0.3; printf ")" >> loaded'
+  const agent = agentWithTwoFiles(['new ', 'new '], 'true', run)
+  await until('both have reloaded', () => read('loaded').length === 4)
+  expect([await agent.stop('SIGTERM'), read('loaded')]).toEqual([0, '()()'])
 })
 
 const canMount = spawnSync('unshare', ['-rm', 'true']).status === 0

@@ -63,11 +63,11 @@ export class Installer {
   /** Completes the change that has begun, if there is one. @returns what has failed. */
   finish(): Promise<RenderBlocker | undefined> {
     const reloads = (this.target.state.change?.step ?? 'checking') !== 'checking'
-    return reloads ? this.turns.reload(() => this.resume()) : this.resume()
+    return reloads ? this.turns.apply(() => this.resume()) : this.resume()
   }
 
   async reloadAgain(): Promise<RenderBlocker | undefined> {
-    const failure = await this.turns.reload(() => this.program.reload())
+    const failure = await this.turns.apply(() => this.reloadProgram())
     if (failure === undefined) await this.target.save({ owesReload: false })
     return failure
   }
@@ -119,7 +119,7 @@ export class Installer {
   }
 
   private async reload(change: Change): Promise<RenderBlocker | undefined> {
-    const { target, program } = this
+    const { target } = this
     try {
       await target.advance()
     } catch (error) {
@@ -130,7 +130,7 @@ export class Installer {
       if (isPending) await target.save({ change: { ...change, step: 'checking' } })
       throw error
     }
-    const failure = (await program.reload()) ?? (await program.observe())
+    const failure = (await this.reloadProgram()) ?? (await this.observe())
     // If there was no file before, the new one stays: the program may need one to start.
     if (failure === undefined || !change.hadFile) {
       const owesReload = failure?.kind === 'reload'
@@ -141,14 +141,22 @@ export class Installer {
     await target.save({ change: { ...change, step: 'restoring' } })
     if (change.wasWell) await this.saveVerdict(verdict)
     await this.restore(change)
-    if (verdict && !change.wasWell && !(await program.observe())) await this.saveVerdict(verdict)
+    if (verdict && !change.wasWell && !(await this.observe())) await this.saveVerdict(verdict)
     return failure
   }
 
   private async restore({ hadFile }: Change): Promise<void> {
     await this.target.restore(hadFile)
-    const failure = await this.program.reload()
+    const failure = await this.reloadProgram()
     await this.target.save({ change: undefined, owesReload: failure !== undefined })
+  }
+
+  private reloadProgram(): Promise<RenderBlocker | undefined> {
+    return this.turns.reload(() => this.program.reload())
+  }
+
+  private observe(): Promise<RenderBlocker | undefined> {
+    return this.turns.observe(() => this.program.observe())
   }
 
   private verdictOn({ origin }: Change, { message }: RenderBlocker): Verdict | undefined {
