@@ -28,6 +28,30 @@ const BINARY: Readonly<
   },
 }
 
+/**
+ * Infinity or NaN. It fails when it is printed, and not before: a template may divide by the size
+ * of an empty list, and then use the result only in a loop over that list.
+ */
+export class NoResult {
+  readonly #value: number
+
+  constructor(value: number) {
+    this.#value = value
+  }
+
+  valueOf(): number {
+    return this.#value
+  }
+
+  toString(): never {
+    throw new Error('a calculation has no result: it divides by zero, or reads text such as 4G')
+  }
+
+  toJSON(): never {
+    return this.toString()
+  }
+}
+
 export function addExactFilters(liquid: Liquid, engine: Engine): void {
   const wrap = (name: string, make: (original: Filter) => Filter) =>
     liquid.registerFilter(name, make(engine.filters[name] as Filter))
@@ -38,7 +62,8 @@ export function addExactFilters(liquid: Liquid, engine: Engine): void {
         const first = integerIn(value)
         const result = first === undefined ? undefined : exact(first, ...rest.map(engine.toValue))
         if (result !== undefined) return fromInteger(result)
-        return original.call(this, asNumber(value), ...rest.map(asNumber))
+        if ([value, ...rest].some(isMalformed)) return new NoResult(Number.NaN)
+        return finite(original.call(this, asNumber(value), ...rest.map(asNumber)))
       }
     })
   for (const [name, exact] of Object.entries(BINARY)) {
@@ -55,7 +80,8 @@ export function addExactFilters(liquid: Liquid, engine: Engine): void {
       const map = engine.filters.map as Filter
       const items: unknown = field ? yield map.call(this, list, field) : list
       const integers = [items].flat().map((each) => integerIn(each ?? 0))
-      if (integers.includes(undefined)) return (yield original.call(this, list, field)) as unknown
+      if ([items].flat().some(isMalformed)) return new NoResult(Number.NaN)
+      if (integers.includes(undefined)) return finite(yield original.call(this, list, field))
       return fromInteger((integers as bigint[]).reduce((sum, each) => sum + each, 0n))
     }
   })
@@ -68,7 +94,7 @@ export function addExactFilters(liquid: Liquid, engine: Engine): void {
   }
   wrap('to_integer', (original) => (value) => {
     const integer = integerIn(value)
-    return integer === undefined ? original.call(undefined, value) : fromInteger(integer)
+    return integer === undefined ? finite(original.call(undefined, value)) : fromInteger(integer)
   })
   liquid.registerFilter('parse_json', parseJson)
   readLiteralsExactly(engine)
@@ -102,6 +128,16 @@ function readLiteralsExactly({ Tokenizer: { prototype } }: Engine): void {
 /** The result has the sign of `b`, as in Liquid. */
 function modulo(a: bigint, b: bigint): bigint {
   return ((a % b) + b) % b
+}
+
+function finite(value: unknown): unknown {
+  return typeof value === 'number' && !Number.isFinite(value) ? new NoResult(value) : value
+}
+
+/** Whether the engine would read 0 where a number was meant. Text without digits is 0 in Liquid. */
+function isMalformed(value: unknown): boolean {
+  const isMeant = value instanceof NoResult || (typeof value === 'string' && /\d/.test(value))
+  return isMeant && Number.isNaN(Number(value))
 }
 
 function asNumber(value: unknown): unknown {

@@ -1,7 +1,7 @@
 import { CassioError, isObject } from '@cassiopeia/protocol'
 import type { Liquid, Template as Parsed } from 'liquidjs'
 import { fingerprint, type Reading, type Source } from './data'
-import { addExactFilters } from './exact-filters'
+import { addExactFilters, NoResult } from './exact-filters'
 import { markInteger, WideInteger } from './integers'
 import { QUOTE_FILTERS } from './quote'
 import type { Draft } from './rollout'
@@ -131,7 +131,7 @@ function makeLiquid(): Liquid {
     locale: 'en-US',
     outputEscape(value: unknown) {
       const isPrintable = (each: unknown) =>
-        !isObject(each) || each instanceof Drop || each instanceof WideInteger
+        !isObject(each) || [Drop, WideInteger, NoResult].some((type) => each instanceof type)
       if (![value].flat().every(isPrintable)) {
         throw new Error('a map cannot be printed; name one of its fields, or add | json')
       }
