@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer'
 import { CassioError, isObject } from '@cassiopeia/protocol'
 import type { Liquid, Template as Parsed } from 'liquidjs'
 import { fingerprint, type Reading, type Source } from './data'
@@ -155,6 +156,12 @@ function makeLiquid(): Liquid {
       return filter.call(this, value, ...rest)
     })
   }
+  const decode = filters.base64_decode as (value: unknown) => string
+  liquid.registerFilter('base64_decode', function (value: unknown) {
+    const text = decode.call(this, value)
+    if (isUtf8(Buffer.from(String(value ?? ''), 'base64'))) return text
+    throw new Error('the filter base64_decode got bytes that are not UTF-8; decode them in --run')
+  })
   for (const [name, filter] of Object.entries(QUOTE_FILTERS)) liquid.registerFilter(name, filter)
   addExactFilters(liquid, engine)
   return liquid
