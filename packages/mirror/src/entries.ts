@@ -55,6 +55,11 @@ export function nameOf(cell: Buffer): string {
   return nameOfKey(cellKey(cell, 0))
 }
 
+/** The estimated memory for a key that has a value. */
+export function entryBytes(cell: Buffer, keyBytes = cellKey(cell, 0).length): number {
+  return cell.length + keyBytes + OVERHEAD_BYTES
+}
+
 export function stampOf(cell: Buffer): string {
   return cell.toString('latin1', CELL_STAMP_AT, CELL_STAMP_AT + STAMP_BYTES)
 }
@@ -69,7 +74,8 @@ export class Entries {
   readonly gone = new KeyMap<RemovedKey>()
   /** The nodes' time minus the monotonic clock. Nothing expires until it is known. */
   offsetMs: number | undefined
-  private presentBytes = 0
+  /** The part of `bytes` that is taken by keys with a value. */
+  presentBytes = 0
   private goneBytes = 0
   private isTimeReported = false
   /** The latest expiry time of any key that was dropped as expired. */
@@ -119,7 +125,7 @@ export class Entries {
     }
     const before = this.present.get(name)
     if (before === undefined) this.forget(name)
-    const bytes = cell.length + name.length + OVERHEAD_BYTES
+    const bytes = entryBytes(cell, name.length)
     this.presentBytes += bytes - (before?.bytes ?? 0)
     this.present.set(name, { stamp, expiryMs, bytes, arrivedS: Math.ceil(nowMs / 1_000), scan })
     if (expiryMs > 0 && expiryMs !== before?.expiryMs) this.expiries.push({ name, expiryMs })

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto'
 import type { DiskFile } from '@cassiopeia/env'
-import { packedCellsFault } from '@cassiopeia/protocol'
+import { packedCellsFault, unpackCells } from '@cassiopeia/protocol'
+import { entryBytes } from './entries'
 
 /**
  * The format of the file in which a mirror saves a copy of its cells. Numbers are big-endian.
@@ -73,7 +74,7 @@ export function encodeMark({ currentWallMs, skewMs }: FreshnessMark, digest: Buf
 
 /**
  * Reads a file, and checks all of it.
- * @param bytesMax The most bytes of cells that the file may hold.
+ * @param bytesMax The most memory that a mirror may need for the file's cells.
  * @throws UnusableFile; the errors of the disk.
  */
 export async function readCopy(
@@ -97,12 +98,15 @@ export async function readCopy(
   if (size > bytesMax + MARKS_MAX * MARK_BYTES) throw new UnusableFile('it exceeds bytesMax')
   hash.update(start.subarray(0, at))
   const blocks: Buffer[] = []
+  let bytes = 0
   for (;;) {
     const length = await read(4)
     const block = await read(length.readUInt32BE())
     hash.update(length).update(block)
     if (block.length === 0) break
     if (packedCellsFault(block) !== undefined) throw new UnusableFile('it is damaged')
+    for (const cell of unpackCells(block)) bytes += entryBytes(cell)
+    if (bytes > bytesMax) throw new UnusableFile('it exceeds bytesMax')
     blocks.push(block)
   }
   const digest = await read(DIGEST_BYTES)

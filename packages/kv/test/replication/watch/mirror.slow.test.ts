@@ -118,6 +118,22 @@ describe('mirror', () => {
     })
   })
 
+  test('mirror: it has failed for too much data: its file does not stop the next one', async () => {
+    await withCluster({ ...three, nodes: 1 }, async (cluster) => {
+      const client = await connectClient(cluster)
+      const options = { file: '/var/lib/c.mirror', bytesMax: 10_000 }
+      const first = client.mirror('', options)
+      await cluster.run(first.ready)
+      await cluster.run(client.set('k', 'x'.repeat(10_000)))
+      await cluster.advance(1_000)
+      expect(first.error?.code).toBe('CASSIO_REFUSED')
+      await cluster.run(client.set('k', 1))
+      const second = client.mirror('', options)
+      await cluster.run(second.ready)
+      expect(second.get('k')).toBe(1)
+    })
+  })
+
   test('mirror: grants change: keys follow, and it fails when none is left', async () => {
     await withAccess(async (world, cluster) => {
       const root = await connectClient(cluster, { secret: SECRET })
