@@ -49,6 +49,8 @@ const SLEEP_MS_MAX = 30_000
 const HURRY_AGAIN_MS = 500
 /** With a saved copy, `ready` waits this long for a source that neither answers nor fails. */
 const REFRESH_MS_MAX = 1_000
+/** Records of removed keys and pending reads may take this much memory on top of `bytesMax`. */
+const RECORDS_BYTES_MAX = 32 * 1024 * 1024
 
 /**
  * Keeps a sink equal to a source. Three loops run concurrently: one follows the watch, one scans,
@@ -324,7 +326,9 @@ export class MirrorDriver {
     if (this.error !== undefined) return
     try {
       change()
-      if (this.core.bytes > this.options.bytesMax) throw this.tooLarge()
+      const { bytes, entries } = this.core
+      const countedBytes = Math.max(entries.presentBytes, bytes - RECORDS_BYTES_MAX)
+      if (countedBytes > this.options.bytesMax) throw this.tooLarge()
     } catch (error) {
       this.close(error as Error)
     }

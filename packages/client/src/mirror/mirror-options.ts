@@ -42,8 +42,8 @@ export interface MirrorOptions {
   readonly token?: string | CredentialFunction<string> | undefined
   /**
    * The mirror fails if it needs more memory than this. An entry counts as twice its key, plus its
-   * value, plus 282 bytes; values that `get` has decoded are extra. 1 KiB to 3 GiB; default 512
-   * MiB.
+   * value, plus 282 bytes; values that `get` has decoded are extra, and so are up to 32 MiB for
+   * recently removed keys. 1 KiB to 3 GiB; default 512 MiB.
    */
   readonly bytesMax?: number | undefined
   /**

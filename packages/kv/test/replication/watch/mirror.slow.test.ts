@@ -134,6 +134,17 @@ describe('mirror', () => {
     })
   })
 
+  test('mirror: many keys come and go: only the present ones count for bytesMax', async () => {
+    await withCluster({ ...three, nodes: 1 }, async (cluster) => {
+      const client = await connectClient(cluster)
+      const mirror = client.mirror('', { bytesMax: 4_000 })
+      await cluster.run(mirror.ready)
+      for (let i = 0; i < 20; i += 1) await cluster.run(client.del(`k${i}`))
+      await cluster.advance(1_000)
+      expect(mirror.size).toBe(0)
+    })
+  })
+
   test('mirror: grants change: keys follow, and it fails when none is left', async () => {
     await withAccess(async (world, cluster) => {
       const root = await connectClient(cluster, { secret: SECRET })
