@@ -9,7 +9,7 @@ import {
 import { AnswerShape } from '../dispatch/answers'
 import type { Caller } from '../dispatch/caller'
 import { beginScan, type ScanCaller } from '../keys/scan'
-import { WatchRequests } from '../watch/watch-requests'
+import { isLinkBusy, SLOW_GRACE_MS, WatchRequests } from '../watch/watch-requests'
 
 /** A node answers a watch after this time even without changes, to show the mirror is current. */
 const WAIT_MS = 2_000
@@ -40,26 +40,42 @@ export function clusterSource(
     needsParents,
   }
 
+  /** The timeout of pages and reads. Undefined, so the client's own, unless the link is slow. */
+  let timeoutMs: number | undefined
+
+  /** If an answer is still arriving at its timeout, a repeat would not come in time either. */
+  function noteFailure(error: unknown): void {
+    if ((error as CassioError).code !== 'CASSIO_TIMEOUT') return
+    if (session.dispatcher().pool.ready.some(isLinkBusy)) timeoutMs = SLOW_GRACE_MS
+  }
+
   async function* scan(signal: AbortSignal): AsyncGenerator<Buffer> {
     const cellOf = (cells: Buffer, at: number) => cells.subarray(at, at + cellSize(cells, at))
     let page: Buffer[] = []
     let bytes = 0
-    for await (const cell of beginScan(scans, { prefix, consistency, signal }, false, cellOf)) {
-      page.push(cell)
-      bytes += cell.length
-      if (bytes < PAGE_BYTES) continue
-      yield Buffer.concat(page)
-      page = []
-      bytes = 0
+    const options = { prefix, consistency, signal, timeoutMs }
+    try {
+      for await (const cell of beginScan(scans, options, false, cellOf)) {
+        page.push(cell)
+        bytes += cell.length
+        if (bytes < PAGE_BYTES) continue
+        yield Buffer.concat(page)
+        page = []
+        bytes = 0
+      }
+    } catch (error) {
+      noteFailure(error)
+      throw error
     }
     yield Buffer.concat(page)
   }
 
   async function get(key: Buffer, signal: AbortSignal): Promise<Buffer | undefined> {
     try {
-      return await caller.read(key, AnswerShape.cell, { consistency, signal })
+      return await caller.read(key, AnswerShape.cell, { consistency, signal, timeoutMs })
     } catch (error) {
       if ((error as CassioError).code === 'CASSIO_FORBIDDEN') return undefined
+      noteFailure(error)
       throw error
     }
   }

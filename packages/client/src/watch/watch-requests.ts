@@ -58,8 +58,14 @@ export interface TimedAnswer<Answer = WatchAnswer> {
 /** The client waits this much longer than `waitMs`, so that the answer has time to travel. */
 const GRACE_MS = 3_000
 /** Replaces `GRACE_MS` on a slow link. A connection that falls silent is closed much sooner. */
-const SLOW_GRACE_MS = 300_000
+export const SLOW_GRACE_MS = 300_000
 const PAUSE_MS = 100
+
+/** Whether the node's bytes keep arriving, while its answers to PINGs are stuck behind them. */
+export function isLinkBusy(node: PoolNode | undefined): boolean {
+  const connection = node?.connection
+  return connection !== undefined && connection.receivedMs - connection.caughtUpMs > GRACE_MS
+}
 
 /** Sends the long polls of one watch. They all go to one node, until that node fails. */
 export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
@@ -151,7 +157,7 @@ export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
       // While any node is older, no node can watch a table.
       const isFinal = (!isOlder || isOfTable) && (isHopeless || code === 'CASSIO_ABORTED')
       // If an answer is still arriving, its repeat would not come in time either.
-      if (code === 'CASSIO_TIMEOUT' && this.isLinkBusy) this.graceMs = SLOW_GRACE_MS
+      if (code === 'CASSIO_TIMEOUT' && isLinkBusy(this.node)) this.graceMs = SLOW_GRACE_MS
       this.leaveNode()
       const { loginError } = session
       if (loginError !== undefined) {
@@ -206,12 +212,6 @@ export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
     if (this.node === undefined) return false
     const { ready, near } = this.caller.session.dispatcher().pool
     return !(this.terms.level === 'QUORUM' ? ready : near).includes(this.node)
-  }
-
-  /** Whether the node's bytes keep arriving, while its answers to PINGs are stuck behind them. */
-  private get isLinkBusy(): boolean {
-    const connection = this.node?.connection
-    return connection !== undefined && connection.receivedMs - connection.caughtUpMs > GRACE_MS
   }
 
   private get isOnSlowNode(): boolean {

@@ -145,6 +145,20 @@ describe('mirror', () => {
     })
   })
 
+  test('mirror: a page or a value needs too long on a slow link: it still arrives', async () => {
+    await withCluster({ ...three, nodes: 1 }, async (cluster) => {
+      const writer = await connectClient(cluster)
+      await cluster.run(writer.set('a', 'x'.repeat(400_000)))
+      const client = hostClient(cluster)
+      cluster.simulation.setLink({ bytesPerMs: 60, packetBytes: 16_384 }, 'node-0', 'host')
+      const mirrors = [client.mirror('a'), client.mirror('b')]
+      await cluster.advance(30_000)
+      await cluster.run(writer.set('b', 'x'.repeat(400_000)))
+      await cluster.advance(40_000)
+      expect(mirrors.map(({ size }) => size)).toEqual([1, 1])
+    })
+  })
+
   test('mirror: grants change: keys follow, and it fails when none is left', async () => {
     await withAccess(async (world, cluster) => {
       const root = await connectClient(cluster, { secret: SECRET })
