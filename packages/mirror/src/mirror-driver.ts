@@ -31,6 +31,11 @@ export interface DriverOptions {
 const PAUSE_MS_MIN = 100
 const PAUSE_MS_MAX = 2_000
 /**
+ * The pause starts anew only after a watch that has lasted this long. Each new watch loads all
+ * keys, so a source that ends every watch early must not be asked in a tight loop.
+ */
+const STEADY_MS = 10_000
+/**
  * The mirror ends after this many rejected watches in a row. One rejection is not enough, because a
  * node may not know yet that access was granted.
  */
@@ -207,9 +212,10 @@ export class MirrorDriver {
     while (this.error === undefined) {
       const aborter = new AbortController()
       this.watchAborter = aborter
+      const steadyMs = this.nowMs() + STEADY_MS
       try {
         await this.watch(aborter.signal, () => {
-          failures = 0
+          if (this.nowMs() >= steadyMs) failures = 0
           refusals = 0
         })
       } catch (error) {

@@ -159,6 +159,26 @@ describe('mirror', () => {
     })
   })
 
+  test('mirror: a proxy ends each stream early: the pauses between reloads grow', async () => {
+    await withCluster({ ...three, nodes: 1 }, async (cluster) => {
+      const { network, timers } = cluster.clientPorts('proxy')
+      let requests = 0
+      const listening = network.listen({ host: 'proxy', port: 80 }, (connection) => {
+        const onData = () => {
+          requests += 1
+          connection.write(Buffer.from('HTTP/1.1 200 OK\r\n\r\n{"event":"begin"}\n'))
+          timers.after(50, () => connection.destroy())
+        }
+        connection.setHandlers({ onData, onClose: () => {} })
+      })
+      await cluster.run(listening)
+      hostClient(cluster).mirror('', { from: 'proxy:80' })
+      await cluster.advance(20_000)
+      expect(requests).toBeGreaterThan(5)
+      expect(requests).toBeLessThan(20)
+    })
+  })
+
   test('mirror: grants change: keys follow, and it fails when none is left', async () => {
     await withAccess(async (world, cluster) => {
       const root = await connectClient(cluster, { secret: SECRET })
