@@ -62,7 +62,9 @@ export function addExactFilters(liquid: Liquid, engine: Engine): void {
         const first = integerIn(value)
         const result = first === undefined ? undefined : exact(first, ...rest.map(engine.toValue))
         if (result !== undefined) return fromInteger(result)
-        if ([value, ...rest].some(isMalformed)) return new NoResult(Number.NaN)
+        // A bound after a calculation is how a template provides for one without a result.
+        const isBounded = value instanceof NoResult && ['at_least', 'at_most'].includes(name)
+        if ((isBounded ? rest : [value, ...rest]).some(isMalformed)) return new NoResult(Number.NaN)
         return finite(original.call(this, asNumber(value), ...rest.map(asNumber)))
       }
     })

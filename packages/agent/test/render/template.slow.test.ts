@@ -43,6 +43,7 @@ describe('templates', () => {
     ],
     ['{{ "w6k=" | base64_decode }}', '\u00e9', []],
     ['{% assign unused = 9 | divided_by: 0 %}{{ 9 | divided_by: 0 | at_most: 5 }}', '5', []],
+    ['{{ 0 | divided_by: 0 | at_least: 1 }} {{ "auto" | to_integer | at_least: 2 }}', '1 2', []],
     ['{% assign n = "a" | to_integer %}{% if n > 0 %}y{% else %}n{% endif %}', 'n', []],
     ['{{ host.name }}\r\n', 'h1\n', []],
     ['{{ host.labels.disk }}', 'ssd', ['host:h1']],
