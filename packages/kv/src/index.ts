@@ -36,7 +36,6 @@ export {
   ownMachineAddress,
   parseNodeOptions,
 } from './base/common/options'
-export { shareRuns } from './base/common/share-runs'
 export type { SharedTimer } from './base/common/shared-timer'
 export { usesShortcut } from './base/common/shortcuts'
 export { type TraceOptions, traceViolations } from './base/common/trace-options'

@@ -5,8 +5,8 @@ import {
   type FullMapAnswer,
   type MapParams,
   type MembersAnswer,
+  shareRuns,
 } from '@cassiopeia/protocol'
-import { shareRuns } from '../base/common/share-runs'
 import type { MembersService } from '../cluster/members/members-service'
 import type { Membership } from '../cluster/topology/membership'
 import { localMap } from './compat/local-map'

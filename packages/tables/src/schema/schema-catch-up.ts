@@ -1,5 +1,6 @@
 import { sleep } from '@cassiopeia/env'
-import { type MapParts, type NodeContext, shareRuns } from '@cassiopeia/kv'
+import type { MapParts, NodeContext } from '@cassiopeia/kv'
+import { shareRuns } from '@cassiopeia/protocol'
 
 type PeerLink = NonNullable<NodeContext['view']['peers'][number]>
 
