@@ -1,4 +1,4 @@
-import { askJson } from '../src/api/ask'
+import { askJson, byBrowserClock } from '../src/api/ask'
 
 afterEach(() => jest.restoreAllMocks())
 
@@ -16,4 +16,13 @@ test.each([
   jest.spyOn(globalThis, 'fetch').mockImplementation(answer as unknown as typeof fetch)
   const problem = await askJson('/v1/items/a', { isWrite: true }).catch((error) => error)
   expect(problem).toMatchObject({ status: 0, message, mayBeApplied: true })
+})
+
+test.each([
+  ['an hour ahead', { date: 'Thu, 01 Jan 1970 01:00:00 GMT' }, 400_000],
+  ['in step', { date: 'Thu, 01 Jan 1970 00:00:00 GMT' }, 4_000_000],
+  ['unknown', {}, 4_000_000],
+])("ask: an expiry is converted to the browser's clock if the node's is %s", (_, headers, ms) => {
+  jest.spyOn(Date, 'now').mockReturnValue(500)
+  expect(byBrowserClock(4_000_000, new Response(null, { headers }))).toBe(ms)
 })

@@ -3,12 +3,11 @@ import { Problem, parseProblem } from './problem'
 /** Three times a node's usual time limit for a request. Only an overloaded node takes longer. */
 const TIMEOUT_MS = 15_000
 
-/** How far the node's clock was ahead of the browser's at the latest answer. */
-let nodeAheadMs = 0
-
-/** The time by the node's clock, which decides when values expire. The browser's may be wrong. */
-export function nodeNowMs(): number {
-  return Date.now() + nodeAheadMs
+/** Converts a time in a node's answer to the browser's clock, which may be wrong. */
+export function byBrowserClock(nodeMs: number, { headers }: Response): number {
+  // The header has whole seconds, so it cannot tell a small difference.
+  const aheadMs = Date.parse(headers.get('date') ?? '') + 500 - Date.now()
+  return Math.abs(aheadMs) > 1_000 ? nodeMs - aheadMs : nodeMs
 }
 
 export interface RequestOptions {
@@ -33,7 +32,7 @@ export function askJson<Answer>(path: string, options: RequestOptions = {}): Pro
 }
 
 /** Sends a request, and passes the response to `read`. The time limit covers both steps. */
-async function askAndRead<Answer>(
+export async function askAndRead<Answer>(
   path: string,
   options: RequestOptions,
   read: (response: Response) => Promise<Answer>,
@@ -51,9 +50,6 @@ async function askAndRead<Answer>(
       credentials: 'same-origin',
       signal: signal === undefined ? deadline : AbortSignal.any([signal, deadline]),
     })
-    // The header has whole seconds, so it cannot tell a small difference.
-    const aheadMs = Date.parse(response.headers.get('date') ?? '') + 500 - Date.now()
-    if (!Number.isNaN(aheadMs)) nodeAheadMs = Math.abs(aheadMs) > 1_000 ? aheadMs : 0
     if (response.ok) return await read(response)
     const type = response.headers.get('content-type') ?? ''
     throw parseProblem(response.status, type, await response.text())

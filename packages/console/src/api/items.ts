@@ -1,4 +1,4 @@
-import { ask, askJson } from './ask'
+import { ask, askAndRead, askJson, byBrowserClock } from './ask'
 import type { Collection } from './collection'
 import { escapeKey, type KeyName } from './key-name'
 import { inKeyspace } from './keyspace'
@@ -25,7 +25,12 @@ export function readItems(
   signal?: AbortSignal,
 ): Promise<ItemsPage> {
   const query = `limit=${limit}${from === '' ? '' : `&from=${from}`}${isReverse ? '&reverse=true' : ''}`
-  return askJson(inKeyspace(keyspace, `/v1/items/${escapeKey(key)}?${query}`), signal && { signal })
+  const path = inKeyspace(keyspace, `/v1/items/${escapeKey(key)}?${query}`)
+  return askAndRead(path, signal ? { signal } : {}, async (response) => {
+    const page = (await response.json()) as ItemsPage
+    if (page.expiresAtMs === undefined) return page
+    return { ...page, expiresAtMs: byBrowserClock(page.expiresAtMs, response) }
+  })
 }
 
 /** Looks up one field, member or index. The page is empty if there is none. @throws Problem. */

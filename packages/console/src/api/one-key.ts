@@ -1,4 +1,4 @@
-import { ask } from './ask'
+import { ask, byBrowserClock } from './ask'
 import type { Collection } from './collection'
 import { readItems } from './items'
 import { escapeKey, type KeyName } from './key-name'
@@ -17,6 +17,7 @@ export interface KeyValue {
   readonly bytes: number
   /** The version that was read. A later write sends it, and fails if the key has changed since. */
   readonly etag: string
+  /** By the browser's clock. */
   readonly expiresAtMs: number | undefined
   /** Set if the value is a collection, which is read in pages. `text` is then only a summary. */
   readonly collection?: Collection
@@ -75,7 +76,7 @@ async function readWhole(
     ...shown(response.headers.get('content-type') ?? '', bytes),
     bytes: bytes.length,
     etag: response.headers.get('etag') ?? '',
-    expiresAtMs: expires === null ? undefined : Number(expires),
+    expiresAtMs: expires === null ? undefined : byBrowserClock(Number(expires), response),
   }
 }
 

@@ -1,5 +1,4 @@
 import { useState } from 'preact/hooks'
-import { nodeNowMs } from '../../api/ask'
 import { isUnaddressable, type KeyName } from '../../api/key-name'
 import { type KeyValue, readKey, type ValueForm, writeKey } from '../../api/one-key'
 import { Problem, problemOf } from '../../api/problem'
@@ -29,7 +28,7 @@ export function KeyEditor({ name, permits, value, onDone, onCancel }: KeyEditorP
   const [form, setForm] = useState<ValueForm>(value?.form ?? 'text')
   const [text, setText] = useState(value?.text ?? '')
   const ttlLeft = () =>
-    value?.expiresAtMs === undefined ? '' : formatTtl(value.expiresAtMs - nodeNowMs())
+    value?.expiresAtMs === undefined ? '' : formatTtl(value.expiresAtMs - Date.now())
   const [firstTtl] = useState(ttlLeft)
   const [ttl, setTtl] = useState(firstTtl)
   /** What an empty field means. Only a new key gets the time to live of its keyspace. */

@@ -1,5 +1,4 @@
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { nodeNowMs } from '../../api/ask'
 import { escapeKey, isUnaddressable, type KeyName, showKey } from '../../api/key-name'
 import { type KeyValue, readKey } from '../../api/one-key'
 import { formatBytes, formatSpan, formatTime, stampMs } from '../../format'
@@ -162,7 +161,7 @@ function Facts({ value }: { readonly value: KeyValue }) {
       <div>
         <dt>Expires</dt>
         <dd>
-          {expiresAtMs === undefined ? 'never' : `in ${formatSpan(expiresAtMs - nodeNowMs())}`}
+          {expiresAtMs === undefined ? 'never' : `in ${formatSpan(expiresAtMs - Date.now())}`}
         </dd>
       </div>
     </dl>
