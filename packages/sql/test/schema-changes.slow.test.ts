@@ -135,12 +135,40 @@ describe('sql: changes of a schema', () => {
         }
         const dropping = failure(other.applySchema({ sql: '', drop: true }))
         await world.sleep(200)
-        await world.sql.applySchema({ sql: orders('n INT') })
+        // As a node of an earlier release stores it, without waiting for the drop.
+        store.set('sql/.schema', orders('n INT'))
+        await world.sleep(100)
         await world.write('REPLACE INTO o VALUES (1, 7)')
         const answer = await dropping
         await world.sleep(100)
         expect(await world.rows('SELECT n FROM o WHERE id = 1')).toEqual([[7]])
         expect(answer).toMatch('another change has declared it again')
+      },
+      { schema: orders('n INT') },
+    ))
+
+  test('sql: a drop is interrupted: its rows do not return with a table of that name', () =>
+    inWorld(
+      async (world) => {
+        const { store } = world
+        const apply = (sql: string, drop = false) => failure(world.sql.applySchema({ sql, drop }))
+        await world.write('INSERT INTO o VALUES (1, 1)')
+        const { commit } = store
+        store.commit = (params) =>
+          params.writes[0]!.value ? commit.call(store, params) : Promise.reject(new Error('lost'))
+        expect(await apply('', true)).toMatch('keys of the dropped table o remain')
+        store.commit = commit
+        expect(await apply(SHOP)).toBe('no error')
+        expect(await apply(SHOP + orders('n INT'))).toMatch(/drop of o is not finished.*--drop/)
+        expect(await apply(SHOP + orders('n INT'), true)).toBe('no error')
+        await world.sleep(100)
+        expect(await world.rows('SELECT * FROM o')).toEqual([])
+        // Keys that are restored after a finished drop are rows again.
+        await apply(SHOP, true)
+        store.set('sql/o/2', { id: 2, n: 2 })
+        expect(await apply(SHOP + orders('n INT'), true)).toBe('no error')
+        await world.sleep(100)
+        expect(await world.rows('SELECT * FROM o')).toEqual([[2, 2]])
       },
       { schema: orders('n INT') },
     ))

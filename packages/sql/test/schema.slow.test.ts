@@ -67,7 +67,7 @@ describe('sql: schemas', () => {
         [1, 'free', 'a', 0, 5, 'then'],
         [2, 'paid', 'b', 0, 5, 'then'],
       ])
-      expect(world.store.calls).toEqual({ read: 2, commit: 1, scan: 0 })
+      expect(world.store.calls).toEqual({ read: 3, commit: 1, scan: 0 })
       await world.write("INSERT INTO users (name) VALUES ('c')", 'INSERT INTO t DEFAULT VALUES')
       await world.sleep(200)
       expect([named.rows.join(), named.faults]).toEqual(['a,b,c', []])

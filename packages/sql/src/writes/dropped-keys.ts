@@ -1,5 +1,14 @@
-import { CassioError, cellKey, invalid, type SqlAccess, unpackCells } from '@cassiopeia/protocol'
-import { SCHEMA_KEY } from '../rows'
+import {
+  CassioError,
+  cellKey,
+  invalid,
+  type SqlAccess,
+  type TransactionParams,
+  unpackCells,
+  ValueKind,
+} from '@cassiopeia/protocol'
+import { requireAccess } from '../access'
+import { prefixOf, SCHEMA_KEY, tableIn } from '../rows'
 import type { Schema } from '../schema/schema'
 import { claimedOf } from '../unique/own-keys'
 import { readSchema, type ViewOwner } from '../view/view'
@@ -7,6 +16,66 @@ import { readSchema, type ViewOwner } from '../view/view'
 type Owner = Pick<ViewOwner, 'store' | 'limits' | 'openDatabase'>
 
 const DELETES_PER_COMMIT = 256
+/**
+ * Lists the prefixes of dropped tables until their keys are deleted. Without this note, the rows of
+ * an interrupted drop would return with the next table of that name. Permissions for the schema's
+ * key cover the note, and views ignore it.
+ */
+const NOTE_KEY = Buffer.from(`${SCHEMA_KEY}.dropping`)
+
+/** The writes that store the note. They belong in the transaction that stores the schema. */
+export function noteDrops(tables: readonly string[]): TransactionParams['writes'] {
+  if (tables.length === 0) return []
+  const bytes = Buffer.from(tables.map(prefixOf).join('\n'))
+  return [{ key: NOTE_KEY, value: { kind: ValueKind.text, bytes, expiryMs: 0 } }]
+}
+
+/** Deletes the note of these tables. If that fails, a later change finds nothing left to delete. */
+export async function forgetDrops(
+  { store, limits }: Owner,
+  tables: readonly string[],
+  access: SqlAccess | undefined,
+): Promise<void> {
+  for (const { key, value: own } of noteDrops(tables)) {
+    try {
+      const { stamp, value } = await store.read(key, limits.timeoutMs)
+      if (value?.bytes.equals(own!.bytes) !== true) return
+      const reads = [{ key, stamp, isThere: true }]
+      await store.commit({ reads, writes: [{ key, value: null }] }, limits.timeoutMs, access)
+    } catch {}
+  }
+}
+
+/**
+ * Finishes the drops of an earlier schema change, if the caller has confirmed with `drop`.
+ * @param reads The condition that the stored schema is still `old`. Nothing is deleted otherwise.
+ * @throws CassioError CASSIO_INVALID if `next` declares such a table again, and `drop` is false.
+ */
+export async function finishDrops(
+  { store, limits }: Owner,
+  { old, next, drop }: { readonly old: Schema; readonly next: Schema; readonly drop: boolean },
+  reads: TransactionParams['reads'],
+  access: SqlAccess | undefined,
+): Promise<void> {
+  const { value } = await store.read(NOTE_KEY, limits.timeoutMs)
+  if (value === undefined) return
+  const noted = value.bytes.toString().split('\n').map(tableIn)
+  const tables = noted.filter((name) => !old.tables.has(name))
+  if (tables.length > 0 && !drop) {
+    const name = tables.find((each) => next.tables.has(each))
+    if (name === undefined) return
+    const advice = 'Confirm with --drop (in the SDK: drop) to delete its remaining rows first.'
+    throw invalid(`an earlier drop of ${name} is not finished`, advice)
+  }
+  const prefixes = tables.map(prefixOf)
+  requireAccess(access, 'write', prefixes)
+  const commit = (writes: TransactionParams['writes']) =>
+    store.commit({ reads, writes }, limits.timeoutMs, access)
+  for (const prefix of prefixes) {
+    for await (const writes of deletesOf(store, prefix)) if (!(await commit(writes))) return
+  }
+  await commit([{ key: NOTE_KEY, value: null }])
+}
 
 /**
  * Deletes the keys of a dropped table or UNIQUE. Ignores the request's deadline.
@@ -34,21 +103,27 @@ export async function deleteDropped(
     throw invalid('another change has declared it again')
   }
   try {
-    const source = store.source(Buffer.from(prefix))
     let reads = await readCondition()
-    for await (const cells of source.reads!.scan(new AbortController().signal)) {
-      const all = unpackCells(cells).map((cell) => ({ key: cellKey(cell, 0), value: null }))
-      for (let at = 0; at < all.length; at += DELETES_PER_COMMIT) {
-        const writes = all.slice(at, at + DELETES_PER_COMMIT)
-        while (!(await store.commit({ reads, writes }, limits.timeoutMs, access))) {
-          reads = await readCondition()
-        }
+    for await (const writes of deletesOf(store, prefix)) {
+      while (!(await store.commit({ reads, writes }, limits.timeoutMs, access))) {
+        reads = await readCondition()
       }
     }
   } catch (cause) {
     const { code = 'CASSIO_INTERNAL', message } = cause as CassioError
     const text = `the schema is applied, but keys of the dropped ${dropped} remain: ${message}`
     throw new CassioError(code, text, { advice, applied: 'unknown' }, { cause })
+  }
+}
+
+/** Yields the deletes of all keys with a prefix, as many at a time as one commit takes. */
+async function* deletesOf(store: Owner['store'], prefix: string) {
+  const { reads } = store.source(Buffer.from(prefix))
+  for await (const cells of reads!.scan(new AbortController().signal)) {
+    const all = unpackCells(cells).map((cell) => ({ key: cellKey(cell, 0), value: null }))
+    for (let at = 0; at < all.length; at += DELETES_PER_COMMIT) {
+      yield all.slice(at, at + DELETES_PER_COMMIT)
+    }
   }
 }
 

@@ -21,7 +21,7 @@ import type { Deadline, Statements } from '../statements/statements'
 import { Addition } from '../unique/adding'
 import { claimedBeyond } from '../unique/own-keys'
 import { isOfLaterRelease, readSchema, type ViewOwner } from '../view/view'
-import { deleteDropped } from './dropped-keys'
+import { deleteDropped, finishDrops, forgetDrops, noteDrops } from './dropped-keys'
 import { type SeenToken, seenOf } from './seen'
 
 interface Owner
@@ -136,9 +136,10 @@ export async function applyChange(
     requireAccess(access, 'write', unused)
     const addition = await Addition.begin(owner, { old, next }, access, deadline)
     const reads = [{ key, stamp: found.stamp, isThere: found.value !== undefined }]
+    await finishDrops(owner, { old, next, drop: params.drop === true }, reads, access)
     const value = { kind: ValueKind.text, bytes, expiryMs: 0 }
-    const transaction = { reads, writes: [{ key, value }, ...(addition ? [addition.write] : [])] }
-    if (!(await owner.store.commit(transaction, leftMs(owner, deadline), access))) continue
+    const writes = [{ key, value }, ...noteDrops(tables), ...(addition ? [addition.write] : [])]
+    if (!(await owner.store.commit({ reads, writes }, leftMs(owner, deadline), access))) continue
     const timeoutMs = deadline.endMs - owner.ports.clock.monotonicMs()
     const seen = await seenOf(owner.store, '', [[SCHEMA_KEY, found.stamp]], timeoutMs)
     const refusal = await addition?.finish(bytes)
@@ -147,11 +148,16 @@ export async function applyChange(
       // uses. Errors of this cleanup are ignored, because the caller must get the duplicate's
       // error.
       const prefixes = [...tables.map(prefixOf), ...unused, ...claimPrefixesBeyond(next, old)]
-      for (const prefix of prefixes) await deleteDropped(owner, prefix, '', access).catch(() => {})
+      let isDone = true
+      for (const prefix of prefixes) {
+        await deleteDropped(owner, prefix, '', access).catch(() => (isDone = false))
+      }
+      if (isDone) await forgetDrops(owner, tables, access)
       throw refusal
     }
     for (const name of tables) await deleteDropped(owner, prefixOf(name), `table ${name}`, access)
     for (const prefix of unused) await deleteDropped(owner, prefix, 'UNIQUE', access)
+    await forgetDrops(owner, tables, access)
     return { plan, seen }
   }
 }
