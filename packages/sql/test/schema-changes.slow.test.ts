@@ -173,6 +173,28 @@ describe('sql: changes of a schema', () => {
       { schema: orders('n INT') },
     ))
 
+  test('sql: a write commits while its table is being dropped: its row is deleted too', () =>
+    inWorld(
+      async (world) => {
+        const { store } = world
+        await world.write('INSERT INTO o VALUES (1, 1)')
+        const { commit } = store
+        store.commit = async (params) => {
+          const { key, value } = params.writes[0]!
+          if (value === null) await world.sleep(1_000)
+          else if (key.toString() === 'sql/o/2') await world.sleep(500)
+          return commit.call(store, params)
+        }
+        const writing = world.write('INSERT INTO o VALUES (2, 2)')
+        await world.sleep(100)
+        await Promise.all([writing, world.sql.applySchema({ sql: '', drop: true })])
+        await world.sql.applySchema({ sql: orders('n INT') })
+        await world.sleep(100)
+        expect(await world.rows('SELECT * FROM o')).toEqual([])
+      },
+      { schema: orders('n INT') },
+    ))
+
   test('sql: a CHECK and an index that name their table: the table can change', () => {
     const sql = `${orders('n INT CHECK (o.n > 0)')}; CREATE INDEX i ON o (n) WHERE o.n > 1`
     return inWorld(
@@ -207,8 +229,8 @@ describe('sql: changes of a schema', () => {
       await world.sql.applySchema({ sql: SHOP.split(';')[0]!, drop: true })
       await world.write("UPDATE users SET name = 'b'")
       await world.sleep(100)
-      // The one scan finds the rows to delete.
-      expect(world.store.calls.scan).toBe(1)
+      // One scan finds the rows to delete, and another that none are left.
+      expect(world.store.calls.scan).toBe(2)
       expect(events.users).toMatchObject([{ type: 'keys' }])
       // The delete of the table's row may overtake the schema, which is another key.
       expect(events.apps!.at(-1)).toMatchObject({ type: 'error' })

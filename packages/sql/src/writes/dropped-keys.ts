@@ -16,6 +16,8 @@ import { readSchema, type ViewOwner } from '../view/view'
 type Owner = Pick<ViewOwner, 'store' | 'limits' | 'openDatabase'>
 
 const DELETES_PER_COMMIT = 256
+/** Limits the scans of a dropped prefix, because other clients may keep writing its keys. */
+const SCANS_MAX = 3
 /**
  * Lists the prefixes of dropped tables until their keys are deleted. Without this note, the rows of
  * an interrupted drop would return with the next table of that name. Permissions for the schema's
@@ -116,13 +118,20 @@ export async function deleteDropped(
   }
 }
 
-/** Yields the deletes of all keys with a prefix, as many at a time as one commit takes. */
+/**
+ * Yields the deletes of all keys with a prefix, as many at a time as one commit takes. Scans again
+ * until it finds none, because writes that began with the old schema may commit behind a scan.
+ */
 async function* deletesOf(store: Owner['store'], prefix: string) {
   const { reads } = store.source(Buffer.from(prefix))
-  for await (const cells of reads!.scan(new AbortController().signal)) {
-    const all = unpackCells(cells).map((cell) => ({ key: cellKey(cell, 0), value: null }))
-    for (let at = 0; at < all.length; at += DELETES_PER_COMMIT) {
-      yield all.slice(at, at + DELETES_PER_COMMIT)
+  for (let scans = 0, isEmpty = false; !isEmpty && scans < SCANS_MAX; scans += 1) {
+    isEmpty = true
+    for await (const cells of reads!.scan(new AbortController().signal)) {
+      const all = unpackCells(cells).map((cell) => ({ key: cellKey(cell, 0), value: null }))
+      for (let at = 0; at < all.length; at += DELETES_PER_COMMIT) {
+        isEmpty = false
+        yield all.slice(at, at + DELETES_PER_COMMIT)
+      }
     }
   }
 }
