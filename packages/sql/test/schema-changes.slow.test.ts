@@ -104,6 +104,23 @@ describe('sql: changes of a schema', () => {
     ),
   )
 
+  test.each(['n TEXT CHECK (n > current_timestamp)', 'n TEXT, CHECK (n > CURRENT_TIMESTAMP)'])(
+    'sql: a row has outlived %s: views show it, and the table can change',
+    (column) =>
+      inWorld(
+        async (world) => {
+          await world.write("INSERT INTO o VALUES (1, datetime('now', '+5 seconds'))")
+          await world.sleep(6_000)
+          expect(await world.rows('SELECT id FROM o', [], world.open())).toEqual([[1]])
+          await world.sql.applySchema({ sql: orders(`m INT, ${column}`) })
+          await world.write('UPDATE o SET m = 7')
+          expect(await world.rows('SELECT m FROM o')).toEqual([[7]])
+          expect(await failure(world.write("UPDATE o SET n = '2001'"))).toMatch('CHECK')
+        },
+        { schema: orders(column) },
+      ),
+  )
+
   test.each(['n INT NOT NULL', 'n INT CHECK (n NOT NULL)'])(
     'sql: a view that still has %s: it does not overwrite a row of the next schema',
     (column) =>

@@ -44,7 +44,7 @@ export function withHistory(from: Schema, to: Schema): Schema {
     if (old === undefined) continue
     const checks = new Set([...old.checks, ...old.columns.flatMap((column) => column.checks)])
     const isNew = (check: string) => !checks.has(check)
-    let hasLaterChecks = old.hasLaterChecks || table.checks.some(isNew)
+    let hasLaterChecks = old.hasLaterChecks || table.hasLaterChecks || table.checks.some(isNew)
     const hasChecks = [table, ...table.columns].some((each) => each.checks.length > 0)
     const columns = table.columns.map((column) => {
       const before = old.columns.find((each) => each.name === column.name)
@@ -60,6 +60,18 @@ export function withHistory(from: Schema, to: Schema): Schema {
     tables.set(name, { ...table, columns, hasLaterChecks })
   }
   return { ...to, tables }
+}
+
+/** Whether `next` has a CHECK that `old` lacks, or a new generated column for a CHECK to test. */
+export function addsChecks(old: Table, next: Table): boolean {
+  const rulesOf = ({ checks, columns }: Table) => [
+    ...checks,
+    ...columns.flatMap((each) =>
+      each.isGenerated ? `${each.name} ${each.definition}` : each.checks,
+    ),
+  ]
+  const known = new Set(rulesOf(old))
+  return rulesOf(next).some((rule) => !known.has(rule))
 }
 
 /** Whether both tables give each row the same key. */

@@ -16,6 +16,8 @@ import { scratchGuard } from './scratch'
 /** Builds a `Table` from its SQL, and from the pragmas of a scratch database with that table. */
 
 const CONSTRAINTS = ['CONSTRAINT', 'PRIMARY', 'CHECK', 'UNIQUE', 'FOREIGN']
+/** The functions that SQLite allows in a CHECK, although their results vary. */
+const VARYING = /\bCURRENT_(DATE|TIME)|\b(RANDOM(BLOB)?|LAST_INSERT_ROWID|(TOTAL_)?CHANGES) \(/
 
 /** Reports a mistake that does not stop the rest of the table from being read. */
 export type Report = (mistake: Error) => void
@@ -68,7 +70,7 @@ export function readTable(name: string, sql: string, scratch: Database, report: 
     keyCollations: key.map((at) => keyParts.find((p) => p.column === at)?.collation ?? 'BINARY'),
     constraints: own.map(definitionOf).join(', '),
     checks: own.flatMap(checksIn),
-    hasLaterChecks: false,
+    hasLaterChecks: checksIn(inner).some((check) => VARYING.test(check)),
     options,
     indexes: [],
     uniques: indexes

@@ -63,7 +63,10 @@ export interface Table {
   readonly constraints: string
   /** The normalized expression of each CHECK among the table constraints. */
   readonly checks: readonly string[]
-  /** Whether a CHECK was added to existing columns, so that stored rows may violate it. */
+  /**
+   * Whether stored rows may violate a CHECK: it was added to existing columns, or its result
+   * varies, as with CURRENT_TIMESTAMP.
+   */
   readonly hasLaterChecks: boolean
   /** The normalized table options: STRICT and WITHOUT ROWID. */
   readonly options: string

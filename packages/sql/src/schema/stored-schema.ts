@@ -67,7 +67,8 @@ export function decodeSchema(bytes: Buffer, scratch: Database): Schema {
       const first = own.find(([, name]) => name === column.name)
       return first === undefined ? column : { ...column, ...fillOf(column, first[2], scratch) }
     })
-    tables.set(table.name, { ...table, columns, hasLaterChecks: laterChecks.includes(table.name) })
+    const hasLaterChecks = table.hasLaterChecks || laterChecks.includes(table.name)
+    tables.set(table.name, { ...table, columns, hasLaterChecks })
   }
   return { ...schema, tables }
 }

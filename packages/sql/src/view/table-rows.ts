@@ -93,8 +93,8 @@ export class TableRows {
   }
 
   /**
-   * Like `put`, for a row that the cluster has already stored. The row may violate CHECKs that were
-   * added to the table later, because the row's writer may have had the older schema.
+   * Like `put`, for a row that the cluster has already stored. The row may violate a CHECK: its
+   * writer may have had an older schema, or the CHECK may depend on the time.
    */
   putStored(row: Row, statement = this.upsert): void {
     try {

@@ -18,6 +18,7 @@ import {
   rowKey,
   tableIn,
 } from '../rows'
+import { addsChecks } from '../schema/plan-schema'
 import { EMPTY_SCHEMA, type Schema, statementsOf, type Table } from '../schema/schema'
 import { Duplicates } from '../unique/duplicates'
 import { isReleased, ownKindOf } from '../unique/own-keys'
@@ -287,6 +288,8 @@ export class Tables {
     let rows: TableRows | undefined
     db.run('BEGIN')
     try {
+      // A row that views show despite an existing CHECK must not block other changes.
+      if (!addsChecks(old, next)) db.run('PRAGMA ignore_check_constraints = ON')
       replaceTable(db, old, next)
       for (const { name, sql } of next.indexes) {
         db.run(`DROP INDEX IF EXISTS ${quoted(name)}`)
@@ -306,6 +309,7 @@ export class Tables {
       return error.message
     } finally {
       rows?.free()
+      if (!db.isBroken) db.run('PRAGMA ignore_check_constraints = OFF')
       if (db.isInTransaction) db.run('ROLLBACK')
     }
   }
