@@ -30,6 +30,7 @@ describe('sql: queries', () => {
       expect(await world.rows('SELECT :a, @b, $c', { a: 1, '@b': 2, c: 3 })).toEqual([[1, 2, 3]])
       expect(await failure(world.rows('SELECT ?, ?', [1]))).toMatch('needs 2 parameters')
       expect(await failure(world.rows('SELECT :constructor', {}))).toMatch('has no value')
+      expect(await failure(world.rows("SELECT '\ud800'"))).toMatch('lone surrogate')
       for (const odd of [{}, undefined, Number.NaN, 2n ** 64n, '\ud800']) {
         expect(await failure(world.rows('SELECT ?', [odd as never]))).toMatch('not a value of SQL')
       }

@@ -16,6 +16,7 @@ import type { Caller } from '../dispatch/caller'
 import { ANY_NODE } from '../dispatch/routing-policy'
 import { abortedError, explainUnsupported } from '../failures'
 import { TIMEOUT_MS_MAX } from '../options'
+import { checkText } from './sql-rows'
 
 /** The default timeout is at least this long, as a node may first have to load all tables. */
 const TIMEOUT_MS_DEFAULT = 10_000
@@ -189,6 +190,7 @@ export class SqlRequests {
 
 /** Sends the table name `__proto__` in upper case, or the node's decoder would rename it. */
 function wireTables(tables: SqlTerms['tables']): SqlTerms['tables'] {
+  for (const prefix of Object.values(Object(tables))) checkText(prefix, "a table's prefix")
   if (!Object.hasOwn(Object(tables), '__proto__')) return tables
   const entries = Object.entries(tables!)
   return Object.fromEntries(

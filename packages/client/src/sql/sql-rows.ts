@@ -1,6 +1,7 @@
 import { isUint8Array } from 'node:util/types'
 import {
   CassioError,
+  invalid,
   type SqlParameter,
   type SqlParameters,
   type SqlStatement,
@@ -11,6 +12,7 @@ const PARAMETER_SIGNS = [':', '@', '$', '#']
 /** Copies a statement, so the caller may reuse its parameter objects. @throws TypeError. Pure. */
 export function statementOf(sql: string, params: SqlParameters | undefined): SqlStatement {
   if (typeof sql !== 'string') throw new TypeError('a statement must be text')
+  checkText(sql, 'the SQL')
   if (params === undefined) return { sql }
   if (Array.isArray(params)) return { sql, params: Array.from(params, (p, i) => copy(p, i + 1)) }
   if (Object.prototype.toString.call(params) !== '[object Object]') {
@@ -41,8 +43,18 @@ export function writeOf<Options>(given: readonly unknown[]): {
   return { statements, options: (hasOptions ? last : {}) as Options }
 }
 
+/**
+ * Refuses text with a lone surrogate. A node cannot do that, because the encoding replaces it.
+ * @throws CassioError CASSIO_INVALID.
+ */
+export function checkText(value: unknown, what: string): void {
+  if (typeof value !== 'string' || value.isWellFormed()) return
+  throw invalid(`${what} has a lone surrogate, which UTF-8 cannot carry`)
+}
+
 function copy(value: unknown, name: string | number): SqlParameter {
   if (isUint8Array(value)) return Buffer.from(value)
+  checkText(value, `parameter ${name}`)
   if (typeof value === 'bigint' && BigInt.asIntN(64, value) !== value) {
     throw new RangeError(`parameter ${name} does not fit into 64 bits`)
   }

@@ -27,6 +27,7 @@ export function checkStatement(statement: SqlStatement): void {
     throw invalid(`a statement may have ${formatKibOrMib(SQL_BYTES_MAX)}`, advice)
   }
   if (sql.includes('\0')) throw invalid('the SQL contains a zero byte', 'Save it as UTF-8.')
+  if (!sql.isWellFormed()) throw invalid('the SQL has a lone surrogate, which UTF-8 cannot carry')
   if (params === undefined || params === null) return
   if (typeof params !== 'object' || ArrayBuffer.isView(params)) {
     throw invalid('the parameters must be a list, or an object with their names')
