@@ -190,7 +190,10 @@ describe('sql: changes of a schema', () => {
       { schema: orders('n INT') },
     ))
 
-  test('sql: a write commits while its table is being dropped: its row is deleted too', () =>
+  test.each([
+    ['while its table is being dropped', 500],
+    ['after its table was dropped', 3_000],
+  ])('sql: a write commits %s: its row is deleted too', (_, delayMs) =>
     inWorld(
       async (world) => {
         const { store } = world
@@ -199,7 +202,7 @@ describe('sql: changes of a schema', () => {
         store.commit = async (params) => {
           const { key, value } = params.writes[0]!
           if (value === null) await world.sleep(1_000)
-          else if (key.toString() === 'sql/o/2') await world.sleep(500)
+          else if (key.toString() === 'sql/o/2') await world.sleep(delayMs)
           return commit.call(store, params)
         }
         const writing = world.write('INSERT INTO o VALUES (2, 2)')
@@ -210,7 +213,8 @@ describe('sql: changes of a schema', () => {
         expect(await world.rows('SELECT * FROM o')).toEqual([])
       },
       { schema: orders('n INT') },
-    ))
+    ),
+  )
 
   test('sql: a CHECK and an index that name their table: the table can change', () => {
     const sql = `${orders('n INT CHECK (o.n > 0)')}; CREATE INDEX i ON o (n) WHERE o.n > 1`
@@ -225,6 +229,24 @@ describe('sql: changes of a schema', () => {
       { schema: sql },
     )
   })
+
+  test('sql: a write commits during a drop that may be taken back: its row stays', () =>
+    inWorld(
+      async (world) => {
+        const { store } = world
+        const { commit } = store
+        store.commit = async (params) => {
+          store.commit = commit
+          store.set('sql/.schema.checking', 'other')
+          store.set('sql/.schema', '')
+          await world.sleep(100)
+          return commit.call(store, params)
+        }
+        await world.write('INSERT INTO o VALUES (2, 2)')
+        expect(world.stored('sql/o/2')).toEqual({ id: 2, n: 2 })
+      },
+      { schema: orders('n INT') },
+    ))
 
   test('sql: a column or table is dropped: no view scans or stops answering, and feeds go on', () =>
     inWorld(async (world) => {

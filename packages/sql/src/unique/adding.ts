@@ -48,7 +48,7 @@ import { retreatOf } from './retreat'
 /** Few writes outlast this lease. Never shorten it: earlier releases rely on its length. */
 export const SCHEMA_LEASE_MS = 7_000
 /** The note's key. Permissions for the schema's key cover it, and views ignore it. */
-const NOTE_KEY = Buffer.from(`${SCHEMA_KEY}.checking`)
+export const NOTE_KEY = Buffer.from(`${SCHEMA_KEY}.checking`)
 /** A check usually ends within this time. After it, another schema change may take over. */
 const OVERDUE_MS = SCHEMA_LEASE_MS + 1_500
 const POLL_MS = 250

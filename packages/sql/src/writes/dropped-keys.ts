@@ -10,8 +10,10 @@ import {
 import { requireAccess } from '../access'
 import { prefixOf, SCHEMA_KEY, tableIn } from '../rows'
 import type { Schema } from '../schema/schema'
+import { NOTE_KEY as CHECKING_KEY } from '../unique/adding'
 import { claimedOf } from '../unique/own-keys'
 import { readSchema, type ViewOwner } from '../view/view'
+import type { TouchedKey } from './transaction'
 
 type Owner = Pick<ViewOwner, 'store' | 'limits' | 'openDatabase'>
 
@@ -116,6 +118,34 @@ export async function deleteDropped(
     const text = `the schema is applied, but keys of the dropped ${dropped} remain: ${message}`
     throw new CassioError(code, text, { advice, applied: 'unknown' }, { cause })
   }
+}
+
+/**
+ * Deletes the keys that a write has committed after the last scan of their table's drop. Otherwise
+ * they would return with the next table of that name. Errors are ignored: the write has succeeded.
+ * @param keys The write's keys in tables that its view no longer has.
+ */
+export async function deleteLateKeys(
+  owner: Owner,
+  keys: readonly TouchedKey[],
+  access: SqlAccess | undefined,
+): Promise<void> {
+  const { store, limits } = owner
+  const key = Buffer.from(SCHEMA_KEY)
+  try {
+    const { stamp, value } = await store.read(key, limits.timeoutMs)
+    const checking = await store.read(CHECKING_KEY, limits.timeoutMs)
+    // While a new UNIQUE is checked, the old schema may still return with its tables.
+    if (value === undefined || checking.value !== undefined) return
+    const { tables } = readSchema(value, owner)
+    const late = keys.filter(({ table, isThere }) => !isThere && !tables.has(table.name))
+    const reads = [{ key, stamp, isThere: true }]
+    while (late.length > 0) {
+      const some = late.splice(0, DELETES_PER_COMMIT)
+      const writes = some.map(({ name }) => ({ key: Buffer.from(name), value: null }))
+      await store.commit({ reads, writes }, limits.timeoutMs, access)
+    }
+  } catch {}
 }
 
 /**

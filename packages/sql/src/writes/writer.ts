@@ -10,7 +10,8 @@ import { fieldsOf, WRITE_ID_BYTES } from '../rows'
 import type { Deadline, Statements } from '../statements/statements'
 import { checkLease } from '../unique/adding'
 import { holderIn, ownKindOf } from '../unique/own-keys'
-import type { ViewOwner } from '../view/view'
+import type { View, ViewOwner } from '../view/view'
+import { deleteLateKeys } from './dropped-keys'
 import { type Correction, type DryRun, dryRun, type WriteRequest } from './dry-run'
 import { KeyWriteLocks } from './key-write-locks'
 import { formatSeen, NOTHING_SEEN, type SeenToken, seenOf } from './seen'
@@ -18,6 +19,7 @@ import { transactionOf } from './transaction'
 
 export interface WriterOwner
   extends Pick<ViewOwner, 'store' | 'ports' | 'limits' | 'openDatabase'> {
+  readonly view: View
   /** Calls `run` as soon as the view is ready for the request. */
   whenReady<Result>(
     request: WriteRequest & { readonly currentMs: number },
@@ -125,6 +127,9 @@ export class Writer {
         if (seen !== undefined) {
           await checkLease(owner, lease, touched)
           await owner.untilSeen(seen, deadline)
+          const { tables, state } = owner.view
+          const late = touched.filter(({ table }) => !tables.schema.tables.has(table.name))
+          if (state.isComplete && late.length > 0) await deleteLateKeys(owner, late, request.access)
           return { results, seen: formatSeen(seen), runs }
         }
         conflicts += 1
