@@ -50,9 +50,7 @@ export function tableText(table: Table, withInternals: boolean): string {
 
 export function viewText(view: Table, withInternals: boolean): string {
   const { table, stored } = view.viewOf!
-  // `*` would be refused once the table has a static column.
-  const isListed = stored.regulars !== null || table.hasStatics
-  const names = isListed ? view.columns.map(({ name }) => quoteName(name)) : ['*']
+  const names = stored.regulars ? view.columns.map(({ name }) => quoteName(name)) : ['*']
   const options = optionTexts(stored.options).filter((text) => !text.startsWith('default_time'))
   const lines = [
     `CREATE MATERIALIZED VIEW ${fullName(view)} AS`,

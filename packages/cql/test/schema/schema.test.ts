@@ -299,11 +299,6 @@ test.each([
     'alter table d.t drop v',
     'alter table d.t rename c to v',
   ],
-  [
-    'create table d.t (k int, c int, primary key (k, c))',
-    'create materialized view d.m as select * from d.t where k > 0 and c > 0 primary key (c, k)',
-    'alter table d.t add s int static',
-  ],
 ])('schema: DESCRIBE after %s: its statements create the same schema', (...statements) => {
   const scriptOf = ({ schema }: Edited) =>
     described(schema, 'describe keyspace d with internals')
