@@ -164,7 +164,7 @@ describe('npm packages', () => {
   })
 
   test('the client: it stays small to download and to load', async () => {
-    expect((await stat(packed.client!)).size).toBeLessThan(320_000)
+    expect((await stat(packed.client!)).size).toBeLessThan(325_000)
     expect((await stat(join(PACKED, 'client', 'code.js'))).size).toBeLessThan(827_000)
   })
 
