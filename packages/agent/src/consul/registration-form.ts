@@ -108,6 +108,12 @@ export function withoutChecks(body: unknown, { checks }: Definition, ids: readon
   }
 }
 
+/** Returns a valid body of `parseRegistration` with the checks of another. */
+export function withChecksOf(body: unknown, other: unknown) {
+  const checks = checksOf(fieldsOf(other, 'the body'))
+  return { ...fieldsOf(body, 'the body'), check: undefined, checks }
+}
+
 function checksOf({ check, checks }: Fields): Fields[] {
   return [check ?? [], checks ?? []]
     .flat()

@@ -11,6 +11,7 @@ import {
   type FormTerms,
   parseCheckRegistration,
   parseRegistration,
+  withChecksOf,
   withoutChecks,
 } from './registration-form'
 
@@ -90,21 +91,25 @@ export class SavedRegistrations {
   }
 
   /**
-   * @param replacesChecks Also removes the service's checks that were registered separately.
+   * The checks in a body replace those of the previous body. A body without checks keeps them.
+   * @param replacesChecks Removes all checks of the service that are not in the body.
    * @throws CassioError CASSIO_INVALID, CASSIO_FORBIDDEN, CASSIO_REFUSED; HttpError 403, 501.
    */
   async add(body: unknown, guard: CheckGuard, replacesChecks: boolean): Promise<void> {
     const definition = this.parse(parseRegistration, body)
+    const { id } = definition
     guard(definition.checks)
-    this.refuseSettings(definition.id)
-    const isReplaced = (id: string) => replacesChecks || definition.checks.some((c) => c.id === id)
-    const undo = this.undoOf(definition.id)
-    this.forgetChecks(definition.id, isReplaced)
-    const { key } = this.register(body, definition)
+    this.refuseSettings(id)
+    const undo = this.undoOf(id)
+    this.forgetChecks(id, (each) => replacesChecks || definition.checks.some((c) => c.id === each))
+    const kept = replacesChecks || definition.checks.length > 0 ? undefined : this.bodies.get(id)
+    const whole = kept ? withChecksOf(body, kept.body) : body
+    const { checks } = kept?.definition ?? definition
+    const { key } = this.register(whole, { ...definition, checks })
     await Promise.all([this.file.save(), this.registrar.tried(REFUSAL_WAIT_MS)])
     const failure = this.registrar.failures.get(key)
     if (!isRefusal(failure)) return
-    if (this.bodies.get(definition.id)?.body === body) await undo()
+    if (this.bodies.get(id)?.body === whole) await undo()
     throw failure
   }
 

@@ -168,3 +168,19 @@ test('consul: a saved file lists deregistered checks: they stay deregistered', a
     expect(Object.keys((await host.ask('GET /v1/agent/checks')).json)).toEqual(['service:web:2'])
   })
 })
+
+test('consul: tags change in a body without checks: the checks and sessions stay', async () => {
+  await withCluster(ANY_SIZE, async (cluster) => {
+    const host = new SimHost(cluster, 'h1')
+    const agent = await host.agent({ directory: '/agent', writable: ['app/'] })
+    await host.ask(REGISTER, { Name: 'web', Check: PROBE })
+    await host.ask('PUT /v1/session/create', { Checks: ['service:web'] })
+    await host.ask(REGISTER, { Name: 'web', Tags: ['leader'] })
+    await cluster.advance(1_000)
+    expect((await host.ask('GET /v1/session/list')).json).toHaveLength(1)
+    host.code = 500
+    await cluster.run(agent.close())
+    await host.agent({ directory: '/agent' })
+    expect(await statusesAfter(host, 2_000)).toEqual(['critical'])
+  })
+})
