@@ -22,8 +22,8 @@ export interface LocalService {
 }
 
 interface Entry extends LocalService {
-  /** A timer for each `removeAfterMs` among the service's own critical checks. */
-  readonly removals: Map<number, { readonly timer: Timer; isDue: boolean }>
+  /** A timer for each of the service's own critical checks that has `removeAfterMs`. */
+  readonly removals: Map<Check, { readonly timer: Timer; isDue: boolean }>
   readonly onOverdue: (() => void) | undefined
 }
 
@@ -74,32 +74,34 @@ export class LocalServices {
 
   /**
    * Adds a service, or replaces the one with its id. The old record stays listed until the new
-   * checks have results.
+   * checks have results. A `Check` object that the service has already runs on untouched. Any other
+   * counts as registered again, so its TTL and its `removeAfterMs` begin again.
    * @param onOverdue Called when the service has been critical for `removeAfterMs`.
    * @throws CassioError CASSIO_REFUSED beyond `SERVICES_MAX`.
    */
   add(definition: Definition, onOverdue?: () => void): LocalService {
     const before = this.entries.get(definition.id)
-    if (before && JSON.stringify(before.definition) === JSON.stringify(definition)) return before
     if (before === undefined && this.entries.size >= SERVICES_MAX) {
       throw new CassioError('CASSIO_REFUSED', `a host has at most ${SERVICES_MAX} services`)
     }
     const key = serviceKey({ ...definition, host: this.identity.host })
     const running = before?.monitors ?? []
     const monitors = definition.checks.map((check) => {
+      const untouched = running[before?.definition.checks.indexOf(check) ?? -1]
+      if (untouched !== undefined) return untouched
       const last = running.find((each) => each.check.id === check.id)
       return this.monitorFor(check, last, () => this.publish(this.entries.get(definition.id)!))
     })
-    if (before !== undefined) stop(before, monitors)
+    for (const monitor of running) if (!monitors.includes(monitor)) monitor.close()
     if (before !== undefined && before.key !== key) this.registrar.put(before.key, undefined)
     const entry: Entry = {
       definition,
       key,
       monitors,
-      record: undefined,
+      record: before?.record,
       maintenance: before?.maintenance,
       isOverdue: false,
-      removals: new Map(),
+      removals: before?.removals ?? new Map(),
       onOverdue,
     }
     this.entries.set(definition.id, entry)
@@ -171,13 +173,16 @@ export class LocalServices {
   }
 
   /**
-   * Returns the runner that follows `last`. An unchanged probe keeps running, so that its failures
+   * Returns the runner that follows `last`. An unchanged check keeps running, so that its failures
    * add up however often it is registered. A ttl check keeps its status and gets a new TTL. Any
    * other check keeps its status if it has the same target.
    */
   private monitorFor(check: Check, last: CheckRunner | undefined, onChange: () => void) {
     const textOf = ({ initial: _, assumed: __, ...terms }: Check) => JSON.stringify(terms)
-    if (last && check.target.type !== 'ttl' && textOf(last.check) === textOf(check)) return last
+    if (last && textOf(last.check) === textOf(check)) {
+      if (check.target.type === 'ttl') last.report({ status: last.status!, output: last.output })
+      return last
+    }
     const isSame = JSON.stringify(last?.check.target) === JSON.stringify(check.target)
     const initial = last?.status ?? check.initial
     const assumed = (isSame && last?.status) || check.assumed
@@ -191,13 +196,14 @@ export class LocalServices {
 
   private publish(entry: Entry): void {
     const statuses = entry.monitors.flatMap(({ status }) => status ?? [])
-    if (statuses.length < entry.monitors.length) return
     const { id, name, address, port, tags, meta } = entry.definition
     const [ofName] = this.reasonsByName.get(name.toLowerCase())?.values() ?? []
     const reason = entry.maintenance ?? ofName ?? this.hostMaintenance
     const ofHost = [...this.hostMonitors.values()].flatMap(({ status }) => status ?? [])
     let status: Status = reason === undefined ? worstOf([...statuses, ...ofHost]) : 'maintenance'
     if (this.isDraining) status = 'draining'
+    this.timeRemovals(entry, status)
+    if (statuses.length < entry.monitors.length) return
     if (status !== entry.record?.status) {
       const output = entry.monitors.find((each) => each.status !== 'passing')?.output
       this.ports.logger.info(`${id} is ${status === 'maintenance' ? 'in ' : ''}${status}`, {
@@ -209,34 +215,34 @@ export class LocalServices {
     const why = status === 'maintenance' && reason ? { reason } : {}
     const rest = { ...why, ...optionalFields(entry.definition) }
     entry.record = { id, name, host, address, port, tags, meta, status, ...rest }
-    this.timeRemovals(entry, status)
     if (this.isOpen) this.registrar.put(entry.key, entry.isOverdue ? undefined : entry.record)
   }
 
   private timeRemovals(entry: Entry, status: Status): void {
     const { removals, monitors, definition } = entry
-    const failing = monitors.filter((each) => status === 'critical' && each.status === 'critical')
-    const delaysMs = failing.flatMap(({ check }) => check.removeAfterMs ?? [])
-    for (const [ms, { timer }] of removals) {
-      if (delaysMs.includes(ms)) continue
+    const failing = definition.checks.filter(
+      (_, i) => status === 'critical' && monitors[i]!.status === 'critical',
+    )
+    for (const [check, { timer }] of removals) {
+      if (failing.includes(check)) continue
       timer.cancel()
-      removals.delete(ms)
+      removals.delete(check)
     }
-    for (const ms of delaysMs) {
-      if (removals.has(ms)) continue
-      const timer = this.ports.timers.after(ms, () => {
+    for (const check of failing) {
+      if (check.removeAfterMs === undefined || removals.has(check)) continue
+      const timer = this.ports.timers.after(check.removeAfterMs, () => {
         this.ports.logger.warn(`${definition.id} has been critical for too long, and is removed`)
-        removals.get(ms)!.isDue = true
-        this.publish(entry)
+        removals.get(check)!.isDue = true
+        this.publish(this.entries.get(definition.id)!)
         entry.onOverdue?.()
       })
-      removals.set(ms, { timer, isDue: false })
+      removals.set(check, { timer, isDue: false })
     }
     entry.isOverdue = [...removals.values()].some(({ isDue }) => isDue)
   }
 }
 
-function stop({ monitors, removals }: Entry, kept: readonly CheckRunner[] = []): void {
+function stop({ monitors, removals }: Entry): void {
   for (const { timer } of removals.values()) timer.cancel()
-  for (const monitor of monitors) if (!kept.includes(monitor)) monitor.close()
+  for (const monitor of monitors) monitor.close()
 }

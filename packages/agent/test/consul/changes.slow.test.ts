@@ -184,3 +184,18 @@ test('consul: tags change in a body without checks: the checks and sessions stay
     expect(await statusesAfter(host, 2_000)).toEqual(['critical'])
   })
 })
+
+test('consul: another check is registered often: a silent service is still removed', async () => {
+  await withCluster(ANY_SIZE, async (cluster) => {
+    const host = new SimHost(cluster, 'h1')
+    await host.agent()
+    const Check = { TTL: '2s', Status: 'passing', DeregisterCriticalServiceAfter: '2s' }
+    await host.ask(REGISTER, { Name: 'web', Check })
+    const seen: string[][] = []
+    for (const Notes of ['1', '2', '3']) {
+      await host.ask(ADD_CHECK, { Name: 'port', ServiceID: 'web', Notes, ...PROBE })
+      seen.push(await statusesAfter(host, 1_500))
+    }
+    expect(seen).toEqual([['passing'], ['critical'], []])
+  })
+})
