@@ -1,6 +1,12 @@
 import type { Logger, Timer } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
-import { optionalFields, type Service, type Status, serviceKey } from '../catalog/records'
+import {
+  isHealthy,
+  optionalFields,
+  type Service,
+  type Status,
+  serviceKey,
+} from '../catalog/records'
 import { type Check, worstOf } from '../checks/check'
 import { type CheckPorts, CheckRunner } from '../checks/check-runner'
 import type { Definition, HostIdentity } from './definition'
@@ -13,7 +19,7 @@ export interface LocalService {
   readonly definition: Definition
   readonly key: string
   readonly monitors: readonly CheckRunner[]
-  /** Undefined until each check has had a result. */
+  /** Undefined until each check has had a result, or the service is known to be unhealthy. */
   record: Service | undefined
   /** The reason, if this one instance is in maintenance. */
   maintenance: string | undefined
@@ -203,7 +209,7 @@ export class LocalServices {
     let status: Status = reason === undefined ? worstOf([...statuses, ...ofHost]) : 'maintenance'
     if (this.isDraining) status = 'draining'
     this.timeRemovals(entry, status)
-    if (statuses.length < entry.monitors.length) return
+    if (statuses.length < entry.monitors.length && isHealthy({ status })) return
     if (status !== entry.record?.status) {
       const output = entry.monitors.find((each) => each.status !== 'passing')?.output
       this.ports.logger.info(`${id} is ${status === 'maintenance' ? 'in ' : ''}${status}`, {

@@ -199,3 +199,15 @@ test('consul: another check is registered often: a silent service is still remov
     expect(seen).toEqual([['passing'], ['critical'], []])
   })
 })
+
+test('consul: a new probe has no result yet: a failure of another check is listed', async () => {
+  await withCluster(ANY_SIZE, async (cluster) => {
+    const host = new SimHost(cluster, 'h1')
+    await host.agent()
+    await host.ask(REGISTER, { Name: 'web', Check: { TTL: '1h', Status: 'passing' } })
+    host.code = 0
+    await host.ask(ADD_CHECK, { Name: 'port', ServiceID: 'web', ...PROBE })
+    await host.ask('PUT /v1/agent/check/fail/service:web')
+    expect(await statusesAfter(host, 1_000)).toEqual(['critical'])
+  })
+})
