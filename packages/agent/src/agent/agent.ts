@@ -235,6 +235,7 @@ export class Agent {
       hasFailed,
       hidesHolders,
     })
+    this.services.onCheckFailure = () => this.locks.sessions.onCheckFailure()
     const path = directory && `${directory}/registered.json`
     // Remote clients may health-check only certain hosts. A redirect must not bypass that limit.
     const redirects = isLoopbackHost(options.listen.host) ? 'all' : 'sameHost'

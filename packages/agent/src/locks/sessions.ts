@@ -32,7 +32,6 @@ interface Own {
 const SESSIONS_MAX = 5_000
 /** Consul ends a session only after twice its TTL, and its clients rely on that margin. */
 const TTL_FACTOR = 2
-const CHECKS_EVERY_MS = 250
 const RETRY_MS = 1_000
 const CALL = { timeoutMs: CALL_MS } as const
 
@@ -46,7 +45,6 @@ export class Sessions {
   private readonly own = new Map<string, Own>()
   private readonly lossListeners = new Set<() => void>()
   private lease: Promise<Lease> | undefined
-  private checking: Timer | undefined
   private isClosed = false
 
   constructor(
@@ -89,8 +87,8 @@ export class Sessions {
         else void this.end(own)
         throw error
       }
-      this.startTimer(own)
-      this.watchChecks()
+      if (own.state === 'alive') this.startTimer(own)
+      this.endIfFailed(own)
       return session
     }).then((session) => {
       if (session !== undefined) return session
@@ -143,6 +141,11 @@ export class Sessions {
     }
   }
 
+  /** Call it whenever a check has become critical, or may have been removed. */
+  onCheckFailure(): void {
+    for (const own of this.own.values()) this.endIfFailed(own)
+  }
+
   /** Ends all sessions of this agent. If that fails, they end when the lease expires. */
   async close(): Promise<void> {
     const { lease } = this
@@ -170,8 +173,6 @@ export class Sessions {
 
   private forgetAll(): void {
     this.lease = undefined
-    this.checking?.cancel()
-    this.checking = undefined
     for (const { timer } of this.own.values()) timer?.cancel()
     this.own.clear()
     for (const listener of [...this.lossListeners]) listener()
@@ -225,14 +226,8 @@ export class Sessions {
     return undefined
   }
 
-  private watchChecks(): void {
-    this.checking ??= this.ports.timers.after(CHECKS_EVERY_MS, () => {
-      this.checking = undefined
-      for (const own of this.own.values()) {
-        if (own.checks.some(this.options.hasFailed)) void this.end(own)
-      }
-      if (this.own.size > 0) this.watchChecks()
-    })
+  private endIfFailed(own: Own): void {
+    if (own.checks.some(this.options.hasFailed)) void this.end(own)
   }
 
   private retrying<Result>(attempt: () => Promise<Result>, untilMs?: number): Promise<Result> {

@@ -41,6 +41,8 @@ export class LocalServices {
   hostMaintenance: string | undefined
   /** Called after a program has reported to a ttl check. `isChange`: the status has changed. */
   onReport: ((isChange: boolean) => void) | undefined
+  /** Called when a check has become critical, or has been removed. */
+  onCheckFailure: (() => void) | undefined
   private readonly entries = new Map<string, Entry>()
   /** Maintenance reasons, by lower-case service name, then by the exact spelling of the name. */
   private readonly reasonsByName = new Map<string, Map<string, string>>()
@@ -113,6 +115,7 @@ export class LocalServices {
     this.entries.set(definition.id, entry)
     for (const monitor of new Set(monitors)) if (!running.includes(monitor)) monitor.start()
     this.publish(entry)
+    if (running.some((each) => !monitors.includes(each))) this.onCheckFailure?.()
     return entry
   }
 
@@ -122,6 +125,7 @@ export class LocalServices {
     stop(entry)
     this.entries.delete(id)
     this.registrar.put(entry.key, undefined)
+    this.onCheckFailure?.()
   }
 
   /** @param reason Undefined ends the maintenance. */
@@ -158,6 +162,7 @@ export class LocalServices {
     else this.hostMonitors.set(id, monitor)
     monitor?.start()
     this.publishAll()
+    if (monitor === undefined) this.onCheckFailure?.()
   }
 
   /** Starts registering. Call it once maintenance is known, which overrides the checks' status. */
@@ -183,7 +188,7 @@ export class LocalServices {
    * add up however often it is registered. A ttl check keeps its status and gets a new TTL. Any
    * other check keeps its status if it has the same target.
    */
-  private monitorFor(check: Check, last: CheckRunner | undefined, onChange: () => void) {
+  private monitorFor(check: Check, last: CheckRunner | undefined, publish: () => void) {
     const textOf = ({ initial: _, assumed: __, ...terms }: Check) => JSON.stringify(terms)
     if (last && textOf(last.check) === textOf(check)) {
       if (check.target.type === 'ttl') last.report({ status: last.status!, output: last.output })
@@ -193,7 +198,12 @@ export class LocalServices {
     const initial = last?.status ?? check.initial
     const assumed = (isSame && last?.status) || check.assumed
     const onReport = (isChange: boolean) => this.onReport?.(isChange)
-    return new CheckRunner({ ...check, initial, assumed }, this.ports, onChange, onReport)
+    const onChange = () => {
+      publish()
+      if (monitor.status === 'critical') this.onCheckFailure?.()
+    }
+    const monitor = new CheckRunner({ ...check, initial, assumed }, this.ports, onChange, onReport)
+    return monitor
   }
 
   private publishAll(): void {

@@ -211,3 +211,21 @@ test('consul: a new probe has no result yet: a failure of another check is liste
     expect(await statusesAfter(host, 1_000)).toEqual(['critical'])
   })
 })
+
+test.each(['check/fail/service:web', 'check/deregister/service:web', 'service/deregister/web'])(
+  'consul: %s is undone immediately: the sessions of the check still end',
+  async (path) => {
+    await withCluster(ANY_SIZE, async (cluster) => {
+      const host = new SimHost(cluster, 'h1')
+      await host.agent({ writable: ['app/'] })
+      const web = { Name: 'web', Check: { TTL: '1h', Status: 'passing' } }
+      await host.ask(REGISTER, web)
+      const { ID } = (await host.ask('PUT /v1/session/create', { Checks: ['service:web'] })).json
+      await host.ask(`PUT /v1/agent/${path}`)
+      await host.ask(REGISTER, web)
+      await host.ask('PUT /v1/agent/check/pass/service:web')
+      await cluster.advance(1_000)
+      expect((await host.ask(`PUT /v1/session/renew/${ID}`)).status).toBe(404)
+    })
+  },
+)
