@@ -26,10 +26,10 @@ export function catalogRoutes(reading: ReadContext): Routes {
     })
   /** Selects instances in catalog order: Traefik 2 pairs the items of two answers by position. */
   const select = (request: Request, name: string): Service[] => {
-    const wanted = request.query.getAll('tag').filter((tag) => tag !== '')
+    const wanted = request.query.getAll('tag').flatMap((tag) => tag.toLowerCase() || [])
     return catalog
       .all(name)
-      .filter((each) => wanted.every((tag) => each.tags.includes(tag)))
+      .filter(({ tags }) => wanted.every((tag) => tags.some((each) => each.toLowerCase() === tag)))
       .filter((each) => hasLabels(request, hostOf(each, catalog)))
       .sort(nearestFirst(request, ({ host }) => host))
   }

@@ -229,3 +229,13 @@ test.each(['check/fail/service:web', 'check/deregister/service:web', 'service/de
     })
   },
 )
+
+test('consul: a tag is asked for in another letter case: the instance is found', async () => {
+  await withCluster(ANY_SIZE, async (cluster) => {
+    const host = new SimHost(cluster, 'h1')
+    await host.agent()
+    await host.ask(REGISTER, { Name: 'web', Tags: ['Prod'] })
+    await cluster.advance(1_000)
+    expect((await host.ask('GET /v1/health/service/web?tag=pROD')).json).toHaveLength(1)
+  })
+})
