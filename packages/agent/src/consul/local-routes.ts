@@ -1,4 +1,4 @@
-import { type CheckResult, type CheckStatus, worstOf } from '../checks/check'
+import { type Check, type CheckResult, type CheckStatus, worstOf } from '../checks/check'
 import type { CheckRunner } from '../checks/check-runner'
 import {
   type Answer,
@@ -26,6 +26,10 @@ export interface LocalHost {
   readonly labels: Readonly<Record<string, string>>
   /** The hosts that a remote caller may health-check besides itself. Undefined allows all. */
   readonly checkHosts: readonly string[] | undefined
+}
+
+interface ShownCheck extends Pick<CheckRunner, 'status' | 'output'> {
+  readonly check: Pick<Check, 'id' | 'name' | 'notes'> & { readonly target: { type: string } }
 }
 
 const OUTPUT_CHARACTERS_MAX = 4_096
@@ -64,7 +68,7 @@ export function localRoutes(local: LocalHost): Routes {
     ({ caller }: Request): CheckGuard =>
     (checks) =>
       checkHosts && refuseFarChecks(checks, caller, checkHosts)
-  const checkOf = ({ check, status = 'critical', output }: CheckRunner, of?: LocalService) => ({
+  const checkOf = ({ check, status = 'critical', output }: ShownCheck, of?: LocalService) => ({
     Node: host,
     CheckID: check.id,
     Name: check.name ?? `Service '${of?.definition.name}' check`,
@@ -75,8 +79,22 @@ export function localRoutes(local: LocalHost): Routes {
     ServiceID: of?.definition.id ?? '',
     ServiceName: of?.definition.name ?? '',
   })
-  const hostChecks = () => [...services.hostMonitors.values()].map((each) => checkOf(each))
-  const checksOf = (service: LocalService) => service.monitors.map((each) => checkOf(each, service))
+  /** Consul shows maintenance as a critical check, which tools find by its id. */
+  const maintenanceCheck = (reason: string | undefined, of?: LocalService) => {
+    if (reason === undefined) return []
+    const id = of ? `_service_maintenance:${of.definition.id}` : '_node_maintenance'
+    const name = `${of ? 'Service' : 'Node'} Maintenance Mode`
+    const check = { id, name, notes: reason, target: { type: 'maintenance' } }
+    return [checkOf({ check, status: 'critical', output: '' }, of)]
+  }
+  const hostChecks = () => [
+    ...[...services.hostMonitors.values()].map((each) => checkOf(each)),
+    ...maintenanceCheck(services.hostMaintenance),
+  ]
+  const checksOf = (service: LocalService) => [
+    ...service.monitors.map((each) => checkOf(each, service)),
+    ...maintenanceCheck(services.maintenanceOf(service), service),
+  ]
   const healthOf = (service: LocalService) => ({
     AggregatedStatus: consulStatus(service.record ?? { status: 'critical' }),
     Service: serviceForm(service.definition, datacenter),

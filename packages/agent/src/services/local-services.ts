@@ -128,6 +128,12 @@ export class LocalServices {
     this.onCheckFailure?.()
   }
 
+  /** The reason, if this instance or all with its name are in maintenance. */
+  maintenanceOf({ definition, maintenance }: LocalService): string | undefined {
+    const [ofName] = this.reasonsByName.get(definition.name.toLowerCase())?.values() ?? []
+    return maintenance ?? ofName
+  }
+
   /** @param reason Undefined ends the maintenance. */
   maintain(id: string, reason: string | undefined): void {
     const entry = this.entries.get(id)
@@ -213,8 +219,7 @@ export class LocalServices {
   private publish(entry: Entry): void {
     const statuses = entry.monitors.flatMap(({ status }) => status ?? [])
     const { id, name, address, port, tags, meta } = entry.definition
-    const [ofName] = this.reasonsByName.get(name.toLowerCase())?.values() ?? []
-    const reason = entry.maintenance ?? ofName ?? this.hostMaintenance
+    const reason = this.maintenanceOf(entry) ?? this.hostMaintenance
     const ofHost = [...this.hostMonitors.values()].flatMap(({ status }) => status ?? [])
     let status: Status = reason === undefined ? worstOf([...statuses, ...ofHost]) : 'maintenance'
     if (this.isDraining) status = 'draining'
