@@ -19,11 +19,11 @@ const GRPC_SERVING = 1
 
 /** Runs one check periodically, never twice at the same time, from `start` until `close`. */
 export class CheckRunner {
+  isClosed = false
   private readonly core: CheckCore
   private timer: Timer | undefined
   private running: AbortController | undefined
   private reportedMs: number | undefined
-  private isClosed = false
 
   /**
    * @param onChange Called when the status has changed.

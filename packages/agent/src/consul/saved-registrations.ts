@@ -1,5 +1,6 @@
 import { CassioError } from '@cassiopeia/protocol'
 import type { Check } from '../checks/check'
+import type { CheckRunner } from '../checks/check-runner'
 import { HttpError } from '../http/exchange'
 import { CHECKS_MAX, type Definition } from '../services/definition'
 import type { LocalServices } from '../services/local-services'
@@ -173,23 +174,24 @@ export class SavedRegistrations {
     return result
   }
 
-  /** Returns a function that restores the service as the cluster has it now, or removes it. */
+  /** Returns a function that restores the present registration, unless that is refused too. */
   private undoOf(id: string): () => Promise<void> {
     const before = this.bodies.get(id)
-    if (before === undefined || !this.registrar.isWritten(this.services.get(id)!.key)) {
-      return () => this.remove(id)
-    }
+    if (before === undefined) return () => this.remove(id)
+    const { key, monitors } = this.services.get(id)!
+    const wasWritten = this.registrar.isWritten(key)
     const added = [...this.checks].filter(([, { serviceId }]) => serviceId === id)
     return () => {
+      if (!wasWritten && isRefusal(this.registrar.failures.get(key))) return this.remove(id)
       for (const [checkId, each] of added) this.checks.set(checkId, each)
-      this.register(before.body, before.definition)
+      this.register(before.body, before.definition, monitors)
       return this.file.save()
     }
   }
 
-  private register(body: unknown, definition: Definition) {
+  private register(body: unknown, definition: Definition, earlier?: readonly CheckRunner[]) {
     this.refuseSettings(definition.id)
-    const service = this.apply(definition)
+    const service = this.apply(definition, earlier)
     this.bodies.set(definition.id, { body, definition })
     return service
   }
@@ -203,11 +205,11 @@ export class SavedRegistrations {
   }
 
   /** Runs a service with the checks of its body, plus those added since. */
-  private apply(definition: Definition) {
+  private apply(definition: Definition, earlier?: readonly CheckRunner[]) {
     const added = [...this.checks.values()].filter(({ serviceId }) => serviceId === definition.id)
     const checks = definition.checks.filter(({ id }) => !added.some(({ check }) => check.id === id))
     const whole = { ...definition, checks: [...checks, ...added.map(({ check }) => check)] }
-    return this.services.add(whole, () => void this.remove(definition.id))
+    return this.services.add(whole, () => void this.remove(definition.id), earlier)
   }
 
   private registerCheck(body: unknown, registration: CheckRegistration): void {

@@ -85,9 +85,14 @@ export class LocalServices {
    * checks have results. A `Check` object that the service has already runs on untouched. Any other
    * counts as registered again, so its TTL and its `removeAfterMs` begin again.
    * @param onOverdue Called when the service has been critical for `removeAfterMs`.
+   * @param earlier The runners of a registration that is being restored. Their statuses go on.
    * @throws CassioError CASSIO_REFUSED beyond `SERVICES_MAX`.
    */
-  add(definition: Definition, onOverdue?: () => void): LocalService {
+  add(
+    definition: Definition,
+    onOverdue?: () => void,
+    earlier: readonly CheckRunner[] = [],
+  ): LocalService {
     const before = this.entries.get(definition.id)
     if (before === undefined && this.entries.size >= SERVICES_MAX) {
       throw new CassioError('CASSIO_REFUSED', `a host has at most ${SERVICES_MAX} services`)
@@ -97,7 +102,7 @@ export class LocalServices {
     const monitors = definition.checks.map((check) => {
       const untouched = running[before?.definition.checks.indexOf(check) ?? -1]
       if (untouched !== undefined) return untouched
-      const last = running.find((each) => each.check.id === check.id)
+      const last = [...earlier, ...running].find((each) => each.check.id === check.id)
       return this.monitorFor(check, last, () => this.publish(this.entries.get(definition.id)!))
     })
     for (const monitor of running) if (!monitors.includes(monitor)) monitor.close()
@@ -196,7 +201,7 @@ export class LocalServices {
    */
   private monitorFor(check: Check, last: CheckRunner | undefined, publish: () => void) {
     const textOf = ({ initial: _, assumed: __, ...terms }: Check) => JSON.stringify(terms)
-    if (last && textOf(last.check) === textOf(check)) {
+    if (last && !last.isClosed && textOf(last.check) === textOf(check)) {
       if (check.target.type === 'ttl') last.report({ status: last.status!, output: last.output })
       return last
     }
