@@ -95,7 +95,11 @@ function agentWithTwoFiles(texts: readonly string[], check: string, run = 'cat a
     writeFileSync(path(`t${file}`), texts[i]!)
     return { template: `t${file}`, file, check: `sleep 0.3; ${check}`, run }
   })
-  writeFileSync(path('agent.yaml'), JSON.stringify({ files: items }))
+  return agentWith(items)
+}
+
+function agentWith(files: readonly object[]): Program {
+  writeFileSync(path('agent.yaml'), JSON.stringify({ files }))
   return start(
     `agent --config agent.yaml --listen ${LOCAL_HOST}:0 --dns off --address ${LOCAL_HOST}`,
   )
@@ -119,6 +123,26 @@ deepTest('agent: two files of a program change together: the reloads do not over
   await until('both have reloaded', () => read('loaded').length === 4)
   expect([await agent.stop('SIGTERM'), read('loaded')]).toEqual([0, '()()'])
 })
+
+deepTest.each(['check', 'run'])(
+  'agent: two files change one after the other, and pass the %s only together: both are written',
+  async (command) => {
+    const set = (file: string, text: string) => start(`set pair/${file} ${text}`).ended
+    const files = ['a', 'b'].map((file) => {
+      writeFileSync(path(file), 'old')
+      writeFileSync(path(`t${file}`), `{{ keys["pair/${file}"] }}`)
+      return { template: `t${file}`, file, wait: '0', spread: '1s', [command]: 'cmp a b' }
+    })
+    await Promise.all([set('a', 'old'), set('b', 'old')])
+    const agent = agentWith(files)
+    await agent.says('a file is current')
+    await set('a', 'new')
+    await agent.says('failed with exit code 1')
+    await set('b', 'new')
+    await until('both are written', () => agent.said.split('a file was written').length === 3)
+    expect([await agent.stop('SIGTERM'), read('a'), read('b')]).toEqual([0, 'new', 'new'])
+  },
+)
 
 const canMount = spawnSync('unshare', ['-rm', 'true']).status === 0
 testIf(canMount, 'this user cannot mount')(

@@ -32,6 +32,8 @@ import { VERDICT_KEYS_MAX, type Verdict, valueChanges } from './verdict'
  * with the old file, either before the change or after the restore.
  */
 export class Installer {
+  private onPlaced: (() => Promise<void>) | undefined
+
   /** @param onVerdict Called when a new verdict has been saved. */
   constructor(
     private readonly target: Target,
@@ -42,8 +44,17 @@ export class Installer {
     private readonly onVerdict: () => void,
   ) {}
 
-  /** @returns the failure, if any. @throws an I/O error; the caller must then call `finish`. */
-  async install(text: string, origin: Origin): Promise<RenderBlocker | undefined> {
+  /**
+   * @param onPlaced Awaited once the text is at the file's path, before a command reads it there.
+   * @returns the failure, if any.
+   * @throws an I/O error; the caller must then call `finish`.
+   */
+  async install(
+    text: string,
+    origin: Origin,
+    onPlaced?: () => Promise<void>,
+  ): Promise<RenderBlocker | undefined> {
+    this.onPlaced = onPlaced
     const { target, program, turns } = this
     const check = () => this.prepareAndCheck(text, origin)
     const failure =
@@ -110,6 +121,7 @@ export class Installer {
     const cancel = await this.files.restoreAtDeath(target.path, backup, target.isInPlace)
     try {
       await target.advance()
+      await this.onPlaced?.()
       const failure = await this.program.check(target.path)
       if (failure !== undefined) await target.restore(change.hadFile)
       return failure
@@ -130,6 +142,7 @@ export class Installer {
       if (isPending) await target.save({ change: { ...change, step: 'checking' } })
       throw error
     }
+    if (!this.program.checksInPlace) await this.onPlaced?.()
     const failure = (await this.reloadProgram()) ?? (await this.observe())
     // If there was no file before, the new one stays: the program may need one to start.
     if (failure === undefined || !change.hadFile) {

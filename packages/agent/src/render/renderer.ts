@@ -1,5 +1,5 @@
 import type { CassioClient } from '@cassiopeia/client'
-import { type DiskLock, Sleeper } from '@cassiopeia/env'
+import { type DiskLock, Sleeper, sleep } from '@cassiopeia/env'
 import { CassioError, formatDuration } from '@cassiopeia/protocol'
 import type { Source } from './data'
 import { makeDraft, makeHealthDraft, type RenderFailure } from './drafts'
@@ -28,6 +28,8 @@ import { VerdictBoard } from './verdict-board'
  */
 
 const RELOAD_RETRY_MS = 30_000
+/** In a joint retry, how long a file waits for the other files to be written too. */
+const JOINT_WAIT_MS = 1_000
 
 export interface RendererOptions {
   readonly settings: FileSettings
@@ -70,6 +72,13 @@ export class Renderer {
   private readonly debouncer: Debouncer
   private readonly sleeper: Sleeper
   private readonly guard = new FileGuard()
+  private readonly turns: Turns
+  /** Whether the next pass retries a rejected text together with other files. See `Turns`. */
+  private isJointDue = false
+  private readonly retryJointly = () => {
+    this.isJointDue = true
+    this.sleeper.wake()
+  }
   private template: Template
   private nextTemplate: Template | undefined
   /** The text that the last rendering left in the file, and the file's last seen version. */
@@ -106,6 +115,7 @@ export class Renderer {
     const { follow, name, probe } = settings
     const { logger } = ports
     this.template = template
+    this.turns = turns
     this.sleeper = new Sleeper(ports.timers)
     this.debouncer = new Debouncer(settings.waitMinMs, settings.waitMaxMs)
     this.rollout = new Rollout({ spreadMs: settings.spreadMs, accept: options.accept === true })
@@ -215,7 +225,7 @@ export class Renderer {
           this.guard.dueMs ?? Infinity,
         )
         const nowMs = clock.monotonicMs()
-        if (nextMs > nowMs && this.nextTemplate === undefined) {
+        if (nextMs > nowMs && this.nextTemplate === undefined && !this.isJointDue) {
           await this.sleeper.sleep(Math.max(0, Math.ceil(Math.min(nextMs, lookAtMs) - nowMs)))
           continue
         }
@@ -254,7 +264,8 @@ export class Renderer {
       this.reported = ''
     }
     const { host, ports } = this.options
-    const { target, sources, template } = this
+    const { target, sources, template, isJointDue: isJoint } = this
+    this.isJointDue = false
     this.left = undefined
     if (this.needsFinish) {
       const failure = await this.installer.finish()
@@ -278,14 +289,18 @@ export class Renderer {
       this.rollout.dueMs = undefined
       return verdicts
     }
-    const facts = { full, health, present, good, verdicts, staleMs: sources.staleMs }
+    const facts = { full, health, present, good, verdicts, staleMs: sources.staleMs, isJoint }
     const decision = this.rollout.decide(facts, nowMs, ports.random.unit())
-    const failure = decision.draft && (await this.put(decision.draft, present))
+    const failure = decision.draft && (await this.put(decision.draft, present, isJoint))
     if (failure === undefined && decision.obstacle === undefined) this.board.withdraw()
     return failure ?? (await this.reloadIfOwed()) ?? decision.obstacle
   }
 
-  private async put({ text, data }: Draft, present?: string): Promise<RenderBlocker | undefined> {
+  private async put(
+    { text, data }: Draft,
+    present: string | undefined,
+    isJoint: boolean,
+  ): Promise<RenderBlocker | undefined> {
     const { ports } = this.options
     const { template } = this
     const before = new Map(this.target.state.good?.data)
@@ -296,13 +311,15 @@ export class Renderer {
       return undefined
     }
     const fromMs = ports.clock.monotonicMs()
-    const failure = await this.installer.install(text, good)
+    const waitForOthers = isJoint ? () => sleep(ports.timers, JOINT_WAIT_MS) : undefined
+    const failure = await this.installer.install(text, good, waitForOthers)
     // The first text may stay despite a failure, so that the program can start.
     const isKept = this.target.state.good === good
     if (isKept) this.left = { text: Buffer.from(text).toString() }
     this.rollout.took(ports.clock.monotonicMs() - fromMs)
     if (failure !== undefined) {
-      this.rollout.failed(text, failure, ports.clock.monotonicMs())
+      this.rollout.failed(text, failure, ports.clock.monotonicMs(), isJoint)
+      if (!isJoint && !isKept) this.turns.reject(this.retryJointly)
       this.reloadFailure = { obstacle: failure, retryAtMs: ports.clock.monotonicMs() + RECHECK_MS }
       // Decide again now: a text that only adds or removes servers may still be installable.
       this.retryAt(0)
@@ -346,6 +363,7 @@ export class Renderer {
   private conclude(obstacle: RenderFailure | undefined): void {
     this.obstacle = obstacle
     if (obstacle === undefined) {
+      this.turns.accept(this.retryJointly)
       if (this.reported !== 'written') this.report({ type: 'current' })
       return
     }

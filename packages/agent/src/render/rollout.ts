@@ -77,6 +77,8 @@ export interface RolloutInput {
   readonly good: Data
   readonly verdicts: readonly Verdict[]
   readonly staleMs: number
+  /** Whether other files are retried now too. A text that has failed then skips gates 4 and 5. */
+  readonly isJoint: boolean
 }
 
 export interface Decision {
@@ -135,7 +137,8 @@ export class Rollout {
     }
     const draft = full as Draft
     const isOnlyHealth = isDraft(health) && health.text === draft.text
-    if (health !== undefined && !isOnlyHealth && draft.text !== present && !this.isAccepting) {
+    const isUrgent = this.isAccepting || (facts.isJoint && !!this.failures.get(draft.text))
+    if (health !== undefined && !isOnlyHealth && draft.text !== present && !isUrgent) {
       this.dueMs ??= nowMs + chance * this.options.spreadMs
       if (nowMs < this.dueMs) {
         const message = `new values wait for up to ${formatDuration(this.options.spreadMs)}`
@@ -153,10 +156,14 @@ export class Rollout {
     return this.isAccepting || nowMs - sinceMs >= SHRINK_DELAY_MS
   }
 
-  /** Records that a text could not be put into use. It is tried again after a pause. */
-  failed(text: string, obstacle: RenderBlocker, nowMs: number): void {
+  /**
+   * Records that a text could not be put into use. It is tried again after a pause.
+   * @param isJoint Keeps the pause as long as it was: the attempt was due to another file.
+   */
+  failed(text: string, obstacle: RenderBlocker, nowMs: number, isJoint: boolean): void {
     const before = this.failures.get(text)?.pauseMs
-    const pauseMs = before === undefined ? RECHECK_MS : Math.min(before * 2, RETRY_MS_MAX)
+    const factor = isJoint ? 1 : 2
+    const pauseMs = before === undefined ? RECHECK_MS : Math.min(before * factor, RETRY_MS_MAX)
     this.failures.setNewest(text, { obstacle, pauseMs, untilMs: nowMs + pauseMs })
   }
 
@@ -183,8 +190,8 @@ export class Rollout {
 
   private gate(draft: Draft, facts: RolloutInput, nowMs: number): RenderBlocker | undefined {
     const failure = this.failures.get(draft.text)
-    const recentFailure =
-      failure !== undefined && nowMs < failure.untilMs ? failure.obstacle : undefined
+    const isPaused = failure !== undefined && nowMs < failure.untilMs && !facts.isJoint
+    const recentFailure = isPaused ? failure.obstacle : undefined
     if (this.isAccepting) return recentFailure
     return verdictOn(draft, facts) ?? this.shrinkageOf(draft, facts, nowMs) ?? recentFailure
   }

@@ -10,6 +10,22 @@ type Step = () => Promise<RenderBlocker | undefined>
 export class Turns {
   private readonly files = new TurnQueue()
   private readonly program = new TurnQueue()
+  private readonly rejected = new Set<() => void>()
+
+  /**
+   * Records that the program has rejected a file's text. If it has rejected another file's too,
+   * calls `retry` of each such file. Each file has its own random delay, so a certificate and its
+   * key would otherwise never be tried together.
+   */
+  reject(retry: () => void): void {
+    this.rejected.add(retry)
+    if (this.rejected.size > 1) for (const each of this.rejected) each()
+  }
+
+  /** Undoes `reject`, once the file is current. */
+  accept(retry: () => void): void {
+    this.rejected.delete(retry)
+  }
 
   /** A check that fails beside another is repeated alone: the other file may be to blame. */
   async check(step: Step): Promise<RenderBlocker | undefined> {
