@@ -6,6 +6,7 @@ import {
   readFileSync,
   rmSync,
   statSync,
+  symlinkSync,
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
@@ -69,6 +70,29 @@ deepTest(
     expect(await render.stop('SIGTERM')).toBe(0)
   },
 )
+
+deepTest('render: a link in the path gets a new target: the file follows it', async () => {
+  const link = (target: string, name: string) => {
+    rmSync(path(name), { force: true })
+    symlinkSync(target, path(name))
+  }
+  for (const release of ['r1', 'r2', 'r3']) mkdirSync(path(release))
+  writeFileSync(path('t'), 'text')
+  writeFileSync(path('r1/out'), 'old', { mode: 0o600 })
+  link('r1', 'current')
+  const render = start('render t current/out', ['--run', 'echo "$FILE" >> loaded'])
+  await render.says('wrote')
+  link('r2', 'current')
+  rmSync(path('r1'), { recursive: true })
+  await until('it has reloaded', () => read('loaded').endsWith('r2/out\n'))
+  expect([read('r2/out'), statSync(path('r2/out')).mode & 0o777]).toEqual(['text', 0o600])
+  writeFileSync(path('other'), 'kept')
+  link('../other', 'r3/out')
+  link('r3', 'current')
+  await render.says('restart to write that file')
+  expect([await render.stop('SIGTERM'), read('other')]).toEqual([0, 'kept'])
+  expect(existsSync(path('r1'))).toBe(false)
+})
 
 test('render: --run starts a server: it outlives the renderer, and can print', async () => {
   writeFileSync(path('t'), 'text')

@@ -23,7 +23,7 @@ const PROBE_FAILURES_MAX = 3
 export class Program {
   constructor(
     private readonly settings: FileSettings,
-    private readonly path: string,
+    private readonly target: { readonly path: string },
     private readonly ports: RenderPorts,
   ) {}
 
@@ -40,7 +40,7 @@ export class Program {
 
   async reload(): Promise<RenderBlocker | undefined> {
     const { run, signal, timeoutMs } = this.settings
-    if (run !== undefined) return this.run('reload', run, this.path, timeoutMs)
+    if (run !== undefined) return this.run('reload', run, this.target.path, timeoutMs)
     try {
       if (signal !== undefined) await this.ports.files.signal(signal.pidFile, signal.name)
       return undefined
@@ -68,7 +68,8 @@ export class Program {
   async probe(): Promise<RenderBlocker | undefined> {
     const { probe: url } = this.settings
     if (url === undefined) return undefined
-    if (url.startsWith('run:')) return this.run('probe', url.slice(4), this.path, PROBE_TIMEOUT_MS)
+    if (url.startsWith('run:'))
+      return this.run('probe', url.slice(4), this.target.path, PROBE_TIMEOUT_MS)
     const attempt = (signal: AbortSignal) => this.ports.probes.request({ url }, signal)
     const result = await this.withTimeout(PROBE_TIMEOUT_MS, attempt)
     if (typeof result !== 'string' && result.code >= 200 && result.code < 300) return undefined

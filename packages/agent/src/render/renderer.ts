@@ -100,7 +100,7 @@ export class Renderer {
   private constructor(
     private readonly options: RendererOptions,
     private readonly target: Target,
-    private readonly lock: DiskLock,
+    private lock: DiskLock,
   ) {
     const { settings, ports, host, mirror, client, template, turns = new Turns() } = options
     const wake = () => {
@@ -123,10 +123,15 @@ export class Renderer {
     this.sources = new Sources({ mirror, follow, ports: queryPorts, onChange, onSettled: wake })
     const names = { name, host, isNeeded: probe !== undefined }
     this.board = new VerdictBoard(names, this.sources, target, client, logger)
-    const program = new Program(settings, target.path, ports)
+    const program = new Program(settings, target, ports)
     this.installer = new Installer(target, program, turns, ports.files, host, () =>
       this.board.publish(),
     )
+    this.hold(lock)
+  }
+
+  private hold(lock: DiskLock): void {
+    this.lock = lock
     lock.onLost?.(() => {
       this.obstacle = { kind: 'write', message: 'another process has taken over the file' }
       this.report({ type: 'kept', ...this.obstacle })
@@ -243,16 +248,39 @@ export class Renderer {
   private async lookAtFile(): Promise<void> {
     const { target, left, guard } = this
     const { clock, logger } = this.options.ports
+    const { file } = this.options.settings
     if (left === undefined || guard.dueMs !== undefined) return
-    const version = await target.version()
+    const version = await target.version(file)
     if (version !== undefined && version === left.version) return
     left.version = version
-    const text = (await target.read())?.toString()
+    const text = (await target.read(file))?.toString()
     if (text === left.text) return
     const pauseMs = guard.changed(clock.monotonicMs())
     const message = `another program has ${text === undefined ? 'deleted' : 'changed'} the file`
     this.obstacle ??= { kind: 'write', message }
     logger.warn(pauseMs === 0 ? message : `${message} again; waiting ${formatDuration(pauseMs)}`)
+  }
+
+  /** Moves on if a link in the file's path has changed, as `current` does at a deployment. */
+  private async followLinks(): Promise<void> {
+    const { target, lock } = this
+    const { settings, ports } = this.options
+    const { disk, files } = ports
+    const path = await files.resolve(settings.file)
+    if (path === (await files.resolve(target.path).catch(() => {}))) return
+    // Otherwise the link's owner could make a running renderer overwrite any file.
+    const [name, oldName] = [path, target.path].map((each) => each.split(/[/\\]/).pop())
+    if (name !== oldName) throw new Error(`it now leads to ${path}; restart to write that file`)
+    const { stateDirectory } = new Target(path, settings, disk, files)
+    if (stateDirectory !== target.stateDirectory) {
+      await disk.makeDirectory(stateDirectory)
+      this.hold(await disk.lock(`${stateDirectory}/lock`))
+      // The old directory may be gone.
+      await lock.release().catch(() => {})
+    }
+    target.moveTo(path)
+    await target.tryWriting()
+    await target.save({})
   }
 
   private async pass(): Promise<RenderFailure | undefined> {
@@ -272,6 +300,7 @@ export class Renderer {
       this.needsFinish = false
       if (failure !== undefined) return this.countFailure(failure)
     }
+    await this.followLinks()
     await this.board.keepUp()
     const present = (await target.read())?.toString()
     this.left = { text: present }

@@ -42,25 +42,32 @@ const DENIED: ReadonlySet<unknown> = new Set(['EROFS', 'EACCES', 'EPERM'])
  * repeated after a crash.
  */
 export class Target {
-  readonly stateDirectory: string
+  /** Absolute, and not a link. */
+  path!: string
+  stateDirectory!: string
   /** Whether the file is overwritten, instead of being replaced by a rename. */
-  isInPlace: boolean
+  isInPlace!: boolean
   state: State = {}
   /** The path of the new and the old version, without `.new` and `.old`. */
-  private stem: string
+  private stem!: string
   /** The file as last seen. If it is deleted, its replacement gets this mode and owner. */
   private lastSeen: FileFacts | undefined
 
-  /** @param path Absolute, and not a link. */
   constructor(
-    readonly path: string,
-    { state, inPlace }: Pick<FileSettings, 'state' | 'inPlace'>,
+    path: string,
+    private readonly settings: Pick<FileSettings, 'state' | 'inPlace'>,
     private readonly disk: Disk,
     private readonly files: ConfigFiles,
   ) {
+    this.moveTo(path)
+  }
+
+  /** Continues at another path. The state and the last seen mode and owner are kept. */
+  moveTo(path: string): void {
+    this.path = path
     this.stem = path.replace(/[^/\\]+$/, '.$&')
-    this.stateDirectory = state ?? `${this.stem}.cassio`
-    this.isInPlace = inPlace
+    this.stateDirectory = this.settings.state ?? `${this.stem}.cassio`
+    this.isInPlace = this.settings.inPlace
   }
 
   get newPath(): string {
@@ -72,8 +79,8 @@ export class Target {
   }
 
   /** @returns a text that changes when the file does; undefined if there is no file. */
-  async version(): Promise<string | undefined> {
-    const facts = await this.files.stat(this.path)
+  async version(path = this.path): Promise<string | undefined> {
+    const facts = await this.files.stat(path)
     this.lastSeen = facts ?? this.lastSeen
     return facts?.version
   }
@@ -106,7 +113,8 @@ export class Target {
    */
   async tryWriting(): Promise<void> {
     this.isInPlace ||= await this.files.isMounted(this.path)
-    const needsNoDirectory = this.isInPlace && (await this.version()) !== undefined
+    // `version` also notes the mode and owner, in case the file is gone before the next look.
+    const needsNoDirectory = (await this.version()) !== undefined && this.isInPlace
     if (needsNoDirectory) await this.files.overwrite(this.path)
     const path = `${this.stem}.try`
     try {
