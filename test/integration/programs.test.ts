@@ -105,6 +105,14 @@ test('render: --run starts a server: it outlives the renderer, and can print', a
   await has('alive', 'yes\n')
 })
 
+deepTest('render: a check prints many lines before its error: the error is shown', async () => {
+  writeFileSync(path('t'), 'text')
+  const render = start('render t out --once', ['--check', 'seq 50000; echo no such port; exit 4'])
+  await render.says('50000 no such port')
+  expect(render.said).toContain('exit code 4: 1 2 3')
+  expect(render.said.length).toBeLessThan(1_200)
+})
+
 deepTest('render: the file is empty and its program does not run yet: the text stays', async () => {
   writeFileSync(path('t'), 'text')
   writeFileSync(path('out'), '', { mode: 0o600 })

@@ -89,7 +89,9 @@ export class Program {
     if (typeof result === 'string') return { kind, message: `the ${kind} failed: ${result}` }
     const { code: exitCode, output } = result
     if (exitCode === 0) return undefined
-    const detail = output && `: ${output.replace(/\p{Cc}+/gu, ' ').slice(0, 1_000)}`
+    // The start and the end are shown: a program may print many warnings before its error.
+    const line = output.replace(/\p{Cc}+/gu, ' ').replace(/^(.{500}).{5,}(.{500})$/s, '$1 ... $2')
+    const detail = line && `: ${line}`
     return { kind, message: `the ${kind} failed with exit code ${exitCode}${detail}`, exitCode }
   }
 

@@ -14,7 +14,7 @@ export interface Probes {
   grpcHealth?(probe: GrpcProbe, signal: AbortSignal): Promise<ProbeResult>
   /**
    * Runs a command line with the system's shell. `signal` kills it and all that it has started.
-   * @returns the exit code as a shell reports it, and the beginning of what it has printed.
+   * @returns the exit code as a shell reports it, and the start and end of what it has printed.
    */
   run(commandLine: string, signal: AbortSignal, options?: RunOptions): Promise<ProbeResult>
 }

@@ -120,7 +120,7 @@ async function run(
     })
     relay?.stdin.destroy()
     streams.push(...[child.stdout ?? [], child.stderr ?? []].flat())
-    const output = new Output()
+    const output = new Output(OUTPUT_BYTES_MAX / 2)
     for (const stream of streams) stream.on('data', (chunk: Buffer) => output.add(chunk))
     const kill = () => {
       try {
@@ -166,10 +166,15 @@ async function startRelay(): Promise<{ readonly stdin: Writable; readonly stdout
 class Output {
   private bytes = Buffer.alloc(0)
 
+  /** @param headBytes Of a long output, this much is from its start, and the rest from its end. */
+  constructor(private readonly headBytes = OUTPUT_BYTES_MAX) {}
+
   /** @returns whether there is space for more output. */
   add(chunk: Buffer): boolean {
-    const kept = chunk.subarray(0, OUTPUT_BYTES_MAX - this.bytes.length)
-    if (kept.length > 0) this.bytes = Buffer.concat([this.bytes, kept])
+    const all = Buffer.concat([this.bytes, chunk])
+    const excess = Math.max(0, all.length - OUTPUT_BYTES_MAX)
+    const { headBytes } = this
+    this.bytes = Buffer.concat([all.subarray(0, headBytes), all.subarray(headBytes + excess)])
     return this.bytes.length < OUTPUT_BYTES_MAX
   }
 
