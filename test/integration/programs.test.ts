@@ -176,6 +176,17 @@ deepTest.each(['check', 'run'])(
   },
 )
 
+deepTest('agent: SIGUSR2 and SIGUSR1 come: it goes on, and opens no debugger', async () => {
+  const agent = agentWith([])
+  await agent.says('listening')
+  for (const signal of ['SIGUSR2', 'SIGUSR1'] as const) {
+    void agent.stop(signal)
+    await agent.says(signal)
+  }
+  expect(await agent.stop('SIGTERM')).toBe(0)
+  expect(agent.said).not.toContain('Debugger')
+})
+
 const canMount = spawnSync('unshare', ['-rm', 'true']).status === 0
 testIf(canMount, 'this user cannot mount')(
   'render: a file mounted in a read-only directory: it is overwritten, and restored',

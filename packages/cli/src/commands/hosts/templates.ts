@@ -24,9 +24,10 @@ export async function readTemplate({
 }
 
 /**
- * Reads the templates again at each SIGHUP.
+ * Reads the templates again at each SIGHUP. Ignores SIGUSR1 and SIGUSR2, with which other servers
+ * reload: by default the first opens a debugger's port, and the second ends the process.
  * @param use Called with the new templates. An invalid template is logged and passed as undefined.
- * @returns a function that removes the listener.
+ * @returns a function that removes the listeners.
  */
 export function reloadAtHangUp(
   files: readonly FileSettings[],
@@ -42,8 +43,9 @@ export function reloadAtHangUp(
   const reload = () => {
     reading = reading.then(async () => use(await Promise.all(files.map(read))))
   }
-  process.on('SIGHUP', reload)
-  return () => void process.off('SIGHUP', reload)
+  const ignore = (signal: string) => logger.warn('signal ignored; SIGHUP reloads', { signal })
+  process.on('SIGHUP', reload).on('SIGUSR1', ignore).on('SIGUSR2', ignore)
+  return () => void process.off('SIGHUP', reload).off('SIGUSR1', ignore).off('SIGUSR2', ignore)
 }
 
 /**
