@@ -33,7 +33,7 @@ type StreamPorts = MirrorPorts & { readonly network: Network; readonly random: R
 
 /** A sender that is silent for this long has missed several heartbeats, and counts as lost. */
 const SILENCE_MS = 8_000
-/** The timeout for the first line is longer, because a node first scans the prefix. */
+/** Once connected, the first line may take longer, because a node first scans the prefix. */
 const FIRST_SILENCE_MS = 30_000
 /** A sender is refused if its data is older than our mirror's by more than this. */
 const SETBACK_MS_MAX = 10_000
@@ -48,10 +48,15 @@ const DRIFT = 0.001
 export function streamSource(ports: StreamPorts, options: StreamSourceOptions): MirrorSource {
   const { addresses } = options
   let turn = Math.floor(ports.random.unit() * addresses.length)
+  let tries = 0
   return {
     watch(signal) {
       turn = (turn + 1) % addresses.length
-      return new StreamWatch(addresses[turn]!, ports, options, signal)
+      tries += 1
+      // A mirror without data takes an old copy only after it has tried all other senders.
+      const wantsCurrent = tries < addresses.length && options.staleMs() === Infinity
+      const terms = wantsCurrent ? { ...options, staleMs: () => 0 } : options
+      return new StreamWatch(addresses[turn]!, ports, terms, signal)
     },
   }
 }
@@ -67,6 +72,7 @@ class StreamWatch implements SourceWatch {
   private readonly events: SourceEvent[] = []
   private cells: Buffer[] = []
   private waitingBytes = 0
+  private isOpen = false
   private isReady = false
   private error: Error | undefined
   private wake: (() => void) | undefined
@@ -93,6 +99,9 @@ class StreamWatch implements SourceWatch {
         }
         this.originMs = ports.clock.monotonicMs()
         this.connection.write(requestFor(address, options))
+        this.isOpen = true
+        // Restarts the timeout.
+        this.wake?.()
       },
       onData: (bytes) => this.onData(bytes),
       onClose: (error) =>
@@ -119,7 +128,7 @@ class StreamWatch implements SourceWatch {
   }
 
   private failIfSilent(): Timer {
-    const ms = this.timing === undefined ? FIRST_SILENCE_MS : SILENCE_MS
+    const ms = this.isOpen && this.timing === undefined ? FIRST_SILENCE_MS : SILENCE_MS
     return this.ports.timers.after(ms, () =>
       this.fail(new CassioError('CASSIO_TIMEOUT', `nothing has come for ${formatDuration(ms)}`)),
     )
