@@ -1,5 +1,6 @@
 import { backoffMs, Sleeper, type Timer } from '@cassiopeia/env'
 import { CassioError, isRejected } from '@cassiopeia/protocol'
+import { DataAge } from './data-age'
 import { MirrorCore, type PendingRead } from './mirror-core'
 import {
   keyOfName,
@@ -67,6 +68,7 @@ export class MirrorDriver {
   readonly ready: Promise<void>
   /** Why the mirror has ended. */
   error: Error | undefined
+  readonly age: DataAge
   private readonly core: MirrorCore
   private state: MirrorState = { isComplete: false, currentMs: NEVER }
   private settleReady!: { resolve(): void; reject(error: Error): void }
@@ -93,6 +95,7 @@ export class MirrorDriver {
     private readonly options: DriverOptions,
   ) {
     this.core = new MirrorCore(sink, options.accepts)
+    this.age = new DataAge(ports.clock)
     const sleeper = () => new Sleeper(ports.timers)
     this.sleepers = {
       watch: sleeper(),
@@ -110,7 +113,7 @@ export class MirrorDriver {
 
   /** The sink has every write acknowledged more than this many ms ago. May be Infinity. */
   get staleMs(): number {
-    return Math.ceil(this.nowMs() - this.state.currentMs)
+    return this.age.of(this.state.currentMs)
   }
 
   /** The time by the nodes' clocks. Undefined until it is known. */
@@ -345,6 +348,7 @@ export class MirrorDriver {
     this.flushed = this.flushed
       .then(async () => {
         if (this.error !== undefined) return
+        this.age.check(this.state.currentMs)
         const state = this.core.advance(this.nowMs())
         this.armExpiry()
         if (this.isReadIdle && this.core.hasReads) this.sleepers.read.wake()

@@ -156,9 +156,8 @@ export class MirrorSaver {
   }
 
   private mark(): FreshnessMark {
-    const { clock } = this.ports
-    const hostMs = clock.wallMs()
-    const staleMs = clock.monotonicMs() - this.store.state.currentMs
+    const hostMs = this.ports.clock.wallMs()
+    const staleMs = this.driver.age.of(this.store.state.currentMs)
     return { currentWallMs: hostMs - staleMs, skewMs: (this.driver.wallMs ?? Number.NaN) - hostMs }
   }
 

@@ -60,7 +60,12 @@ export class Mirror {
 
   /** The mirror has every write acknowledged more than this many ms ago. May be Infinity. */
   get staleMs(): number {
-    return Math.ceil(this.ports.clock.monotonicMs() - this.store.state.currentMs)
+    return this.ageMs(this.store.state.currentMs)
+  }
+
+  /** The age of data that is current up to `currentMs`, including the time that the host slept. */
+  ageMs(currentMs: number): number {
+    return this.driver.age.of(currentMs)
   }
 
   /** The current time on the clocks of the cluster's nodes. Undefined until it is known. */

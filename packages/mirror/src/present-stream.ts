@@ -59,7 +59,7 @@ export async function* presentStream(
   const dated = (event: string) => {
     const atMs = clock.monotonicMs()
     lastSent = { atMs, currentMs: reader.currentMs }
-    const staleMs = Math.ceil(atMs - lastSent.currentMs)
+    const staleMs = mirror.ageMs(lastSent.currentMs)
     const { wallMs } = mirror
     return line(event, {
       ...(Number.isFinite(staleMs) && { staleMs }),

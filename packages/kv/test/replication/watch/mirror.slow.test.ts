@@ -286,6 +286,30 @@ describe('mirror', () => {
     })
   })
 
+  test('mirror: its host sleeps and wakes offline: staleMs and the file count the sleep', async () => {
+    await withCluster({ ...three, nodes: 1 }, async (cluster) => {
+      const client = hostClient(cluster)
+      const file = '/var/lib/c.mirror'
+      const first = client.mirror('', { file })
+      await cluster.run(first.ready)
+      cluster.simulation.cut('host', 'node-0')
+      for (const totalMs of [30_000, 60_000]) {
+        host(cluster).suspend('wall')
+        await cluster.advance(30_000)
+        host(cluster).wake()
+        expect(first.staleMs).toBeGreaterThanOrEqual(totalMs)
+      }
+      await cluster.run(first.close())
+      const second = client.mirror('', { file })
+      await cluster.run(second.ready)
+      expect(second.staleMs).toBeGreaterThanOrEqual(60_000)
+      host(cluster).skewClock(HOUR_MS)
+      cluster.heal()
+      await cluster.advance(20_000)
+      expect(second.staleMs).toBeLessThan(5_000)
+    })
+  })
+
   test('mirror: a short program with a file, and the cluster is up: `ready` has the latest', async () => {
     await withCluster(three, async (cluster) => {
       const writer = await connectClient(cluster)
