@@ -130,8 +130,8 @@ function agentWithTwoFiles(texts: readonly string[], check: string, run = 'cat a
   return agentWith(items)
 }
 
-function agentWith(files: readonly object[]): Program {
-  writeFileSync(path('agent.yaml'), JSON.stringify({ files }))
+function agentWith(files: readonly object[], services: readonly object[] = []): Program {
+  writeFileSync(path('agent.yaml'), JSON.stringify({ files, services }))
   return start(
     `agent --config agent.yaml --listen ${LOCAL_HOST}:0 --dns off --address ${LOCAL_HOST}`,
   )
@@ -185,6 +185,20 @@ deepTest('agent: SIGUSR2 and SIGUSR1 come: it goes on, and opens no debugger', a
   }
   expect(await agent.stop('SIGTERM')).toBe(0)
   expect(agent.said).not.toContain('Debugger')
+})
+
+deepTest('agent: it is stopped during a slow reload: its services leave first', async () => {
+  writeFileSync(path('t'), 'text')
+  const run = 'echo yes > began; for i in $(seq 600); do [ -e go ] && break; sleep 0.1; done'
+  const file = { template: 't', file: 'out', run, 'command-timeout': '2m' }
+  const agent = agentWith([file], [{ name: 'slow', port: 80 }])
+  const isListed = async () => (await start('services slow').ended) === 0
+  await Promise.all([has('began', 'yes\n'), until('it is listed', isListed)])
+  const ended = agent.stop('SIGTERM')
+  await until('it has left', async () => !(await isListed()))
+  expect(agent.said).not.toContain('a file was written')
+  writeFileSync(path('go'), '')
+  expect([await ended, read('out')]).toEqual([0, 'text'])
 })
 
 const canMount = spawnSync('unshare', ['-rm', 'true']).status === 0

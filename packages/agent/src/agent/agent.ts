@@ -290,17 +290,22 @@ export class Agent {
     this.closing ??= (async () => {
       for (const each of this.credentials) each.close()
       await Promise.all(this.listeners.map((listener) => listener.close()))
-      await Promise.all(this.renderers.map((renderer) => renderer.close()))
-      await Promise.all([
-        this.datacenters.close(),
-        this.registered.close(),
-        this.savedReports.close(),
-      ])
-      this.services.close()
-      await Promise.all([this.locks.close(), this.copies.close(), this.registrar.close()])
+      // A file's commands may take minutes, and the host must not stay listed for that long.
+      await Promise.all([...this.renderers.map((renderer) => renderer.close()), this.leave()])
+      await this.copies.close()
       await this.lock?.release()
     })()
     return this.closing
+  }
+
+  private async leave(): Promise<void> {
+    await Promise.all([
+      this.datacenters.close(),
+      this.registered.close(),
+      this.savedReports.close(),
+    ])
+    this.services.close()
+    await Promise.all([this.locks.close(), this.registrar.close()])
   }
 
   private async open(): Promise<void> {
