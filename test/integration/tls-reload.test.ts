@@ -112,6 +112,22 @@ describeWithOpenssl('tls reload', () => {
     })
   })
 
+  test('tls reload: the chain has an expired copy of a renewed CA: the renewed one is used', async () => {
+    const world = await start({ ...renewal(), ca: root.cert + middle.cert })
+    const expired = (name: string, keyOf: Issued, issuer?: Issued) =>
+      openssl.issue(name, issuer, CA, { days: -1, keyOf })
+    const leaf = openssl.issue('node', middle, NODE)
+    for (const cas of [
+      [middle, expired('root', root)],
+      [middle, expired('root', root, openssl.issue('retired', undefined, CA))],
+      [expired('middle', middle, root)],
+    ]) {
+      expect(await world.reload(chain(leaf, ...cas))).toEqual({ isChanged: true })
+      expect(world.node.reports.status().problems).toEqual([])
+      await world.client({ secret: SECRET, tls: { ca: root.cert } })
+    }
+  })
+
   test('tls reload: a flaw in the CA file: a start takes it, a reload unless a CA is lost', async () => {
     const own = renewal()
     const world = await start({ ...own, ca: chain(openssl.issue('node', root, NODE)).cert })

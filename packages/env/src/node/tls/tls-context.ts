@@ -2,6 +2,7 @@ import { constants, type X509Certificate } from 'node:crypto'
 import { isIP, type Socket } from 'node:net'
 import type { SecureContext, SecureContextOptions, Server, TLSSocket } from 'node:tls'
 import type { CertificateInfo, OwnCertificate, TlsContext, TlsMaterial } from '../../ports/tls'
+import { realTime } from '../../real-time'
 import { CHAIN_LENGTH_MAX, infoOf } from './peer-certificate'
 import { readCertificateBlocks, readCertifiedKey } from './pem'
 import { chainOf, TrustStore } from './trust-store'
@@ -41,15 +42,18 @@ export class NodeTlsContext implements TlsContext {
     this.warnings = [...(own?.warnings ?? []), ...this.store.warnings]
     this.hasCas = ca !== undefined
     this.protocols = protocols
-    const chain = own ? chainOf(own.certificate, own.others, this.store.certificates) : []
+    const others = own?.others ?? []
+    // A renewed CA in the bundle replaces its expired copy in the certificate's file.
+    const unexpired = others.filter(({ validTo }) => Date.parse(validTo) >= realTime.wallMs())
+    const chain = own ? chainOf(own.certificate, unexpired, this.store.certificates, others) : []
     this.chain = chain.map(infoOf)
     this.chainText = chain.join('')
     const [first] = this.chain
     this.certificate = first && { validFromMs: first.validFromMs, validToMs: first.validToMs }
     // Certificates outside our chain are sent last. They may be cross-signed CAs that a peer needs.
-    const sent: X509Certificate[] = own
-      ? [...chainOf(own.certificate, own.others), ...own.others]
-      : []
+    const isInFile = (link: X509Certificate) =>
+      link === own?.certificate || others.some(({ subject }) => subject === link.subject)
+    const sent = [...chain.filter(isInFile), ...others]
     this.options = {
       // An empty list means no CAs. Without a list Node.js would trust the public ones.
       ...(trustsPublicCas === true && !this.hasCas ? {} : { ca: this.store.forOpenSsl() }),
