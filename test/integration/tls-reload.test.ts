@@ -128,6 +128,16 @@ describeWithOpenssl('tls reload', () => {
     }
   })
 
+  test('tls reload: a self-signed certificate is its own CA file: both are renewed', async () => {
+    const selfSigned = () => openssl.issue('node', undefined, NODE)
+    const [first, second] = [selfSigned(), selfSigned()]
+    const world = await start({ ...chain(first), ca: first.cert })
+    expect(await world.reload({ ...chain(second), ca: second.cert })).toEqual({ isChanged: true })
+    await world.client({ secret: SECRET, tls: { ca: second.cert } })
+    const { failure } = await world.reload(chain(selfSigned()))
+    expect(failure).toContain('clients would refuse')
+  })
+
   test('tls reload: a flaw in the CA file: a start takes it, a reload unless a CA is lost', async () => {
     const own = renewal()
     const world = await start({ ...own, ca: chain(openssl.issue('node', root, NODE)).cert })

@@ -153,12 +153,15 @@ async function refusalByPeers(earlier: TlsContext, next: TlsContext, terms: Relo
 /** Tries the new chain as a client would, with each set of CAs that accepted the old chain. */
 async function refusalByClients(earlier: LoadedFiles, next: LoadedFiles, terms: ReloadTerms) {
   const { tls, earlierCa, path } = terms
-  const own = earlierCa === undefined ? [] : [{ ca: `${earlierCa}\n${next.material.ca}` }]
-  for (const trust of [...own, { trustsPublicCas: true }]) {
-    const client = tls.context(trust)
+  const { ca } = next.material
+  // Of two self-signed certificates with one name, OpenSSL may try only the first. So each chain is
+  // tried with its own CAs in front.
+  const own = earlierCa === undefined ? [] : [[`${earlierCa}\n${ca}`, `${ca}\n${earlierCa}`]]
+  const clientOf = (ca: string | undefined) => tls.context({ ca, trustsPublicCas: true })
+  for (const [earlierCas, nextCas] of [...own, []]) {
     // If the earlier certificate allows no handshake, there is nothing to compare with.
-    const before = await tls.rehearse(earlier.context, client).catch(() => undefined)
-    const { problem } = (await tls.rehearse(next.context, client)).server
+    const before = await tls.rehearse(earlier.context, clientOf(earlierCas)).catch(() => undefined)
+    const { problem } = (await tls.rehearse(next.context, clientOf(nextCas))).server
     if (before?.server.isTrusted === true && problem !== undefined) {
       return `clients would refuse ${path}: ${explain(problem, next.context)}`
     }
