@@ -162,7 +162,10 @@ export function refusalOf(
   if (name === undefined) return undefined
   if (certificate?.isTrusted !== true) return certificateError(certificate?.problem ?? 'is missing')
   if (certificate.hasName?.(name) === true) return undefined
-  return certificateError(`is not made out to ${name}`)
+  const hint = ': that is its common name, but it must be a subject alternative name'
+  return certificateError(
+    `is not made out to ${name}${certificate.commonName === name ? hint : ''}`,
+  )
 }
 
 /** The certificate that the other side of a connection has presented. */

@@ -1,5 +1,6 @@
 import { deepOnly } from '../../../../../test/tiers'
 import { TcpNetwork, type TlsMaterial } from '../../../src'
+import { refusalOf } from '../../../src/ports/tls'
 import { CA, CLIENT, chain, describeWithOpenssl, type Issued, NODE, Openssl } from './openssl'
 
 const { tls } = new TcpNetwork()
@@ -83,6 +84,11 @@ describeWithOpenssl('trust store', () => {
       expect((await verdicts(pinned, pinned.cert))[0]).toBe('trusted')
       expect(tls.context({ ca: pinned.cert }).warnings).toEqual([])
     }
+  })
+
+  test('trust store: the host is only the common name: the refusal says what is missing', async () => {
+    const { server } = await present(chain(openssl.issue('db.test', root, [])), root.cert)
+    expect(refusalOf(server, 'db.test')!.message).toContain('subject alternative name')
   })
 
   test.each<[string, boolean[]]>([
