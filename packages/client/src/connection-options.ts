@@ -6,6 +6,7 @@ import {
   type ConsistencyLevel,
   connectionIn,
   parseConnectionString,
+  ROOT_USER,
   ToUtf8,
   type Variables,
 } from '@cassiopeia/protocol'
@@ -22,7 +23,7 @@ const TLS_MODES = Object.freeze({
 /** @throws CassioError CASSIO_CONFIG. */
 export function optionsOfString(text: string, given: ClientOptions = {}): ClientOptions {
   const variables = parseConnectionString(text, 'the connection string')
-  return merge(optionsOf(variables, variables, given), given)
+  return optionsOf(variables, variables, given)
 }
 
 /** @throws CassioError CASSIO_CONFIG. */
@@ -32,12 +33,7 @@ export function optionsOfEnvironment(environment: Variables, given: ClientOption
     throw configError('set CASSIO_URL, such as cassio://127.0.0.1:9000, or CASSIO_CONTACT')
   }
   const filled = Object.entries(environment).filter(([, value]) => value !== '')
-  return merge(optionsOf({ ...Object.fromEntries(filled), ...ofUrl }, ofUrl ?? {}, given), given)
-}
-
-/** The program's own options win. The fields of `tls` are merged one by one. */
-function merge(found: ClientOptions, given: ClientOptions): ClientOptions {
-  return { ...overlay(found, given), tls: mergeTls(found.tls, given.tls) }
+  return optionsOf({ ...Object.fromEntries(filled), ...ofUrl }, ofUrl ?? {}, given)
 }
 
 /** An undefined field of `given` counts as left out. */
@@ -54,30 +50,42 @@ function mergeTls(found: ClientOptions['tls'], given: ClientOptions['tls']): Cli
   return async () => overlay(await read(found), await read(given))
 }
 
+/** The program's own options win. The fields of `tls` are merged one by one. */
 function optionsOf(variables: Variables, ofUrl: Variables, given: ClientOptions): ClientOptions {
   const { CASSIO_TLS: mode = 'auto', CASSIO_TIMEOUT_MS: timeoutMs } = variables
   if (!Object.hasOwn(TLS_MODES, mode)) {
     throw configError(`CASSIO_TLS must be one of ${Object.keys(TLS_MODES).join(', ')}`)
   }
-  // The program's own login replaces the other login as a whole.
-  const login = (given.secret ?? given.user ?? given.token) === undefined ? loginOf(variables) : {}
+  const login = loginOf(variables, ofUrl, given)
   // In a node's container, the variables beside the secret name the node's own certificate.
   const tls = tlsOf((given.secret ?? login.secret) === undefined ? variables : ofUrl)
-  return {
+  const found: ClientOptions = {
     contactPoints: variables.CASSIO_CONTACT?.split(','),
     keyspace: variables.CASSIO_KEYSPACE,
     consistency: variables.CASSIO_CONSISTENCY as ConsistencyLevel | undefined,
     timeoutMs: timeoutMs === undefined ? undefined : Number(timeoutMs),
     datacenter: variables.CASSIO_CLIENT_DATACENTER,
     failover: variables.CASSIO_FAILOVER?.split(',').map((name) => name.trim()),
-    ...login,
-    tls: tls ?? TLS_MODES[mode as keyof typeof TLS_MODES],
   }
+  const foundTls = tls ?? TLS_MODES[mode as keyof typeof TLS_MODES]
+  return { ...overlay(found, given), ...login, tls: mergeTls(foundTls, given.tls) }
 }
 
-/** As for the command, a user or token comes before the secret, and a file before its variable. */
-function loginOf(variables: Variables): ClientOptions {
-  const { CASSIO_USER: user, CASSIO_PASSWORD_FILE, CASSIO_TOKEN_FILE } = variables
+/**
+ * Completes the program's own login. As for the command, a user or token comes before the secret,
+ * and a file before its variable.
+ */
+function loginOf(variables: Variables, ofUrl: Variables, given: ClientOptions): ClientOptions {
+  if ((given.secret ?? given.token) !== undefined) return {}
+  const { CASSIO_PASSWORD_FILE, CASSIO_TOKEN_FILE } = variables
+  const user = given.user ?? variables.CASSIO_USER
+  if (given.password !== undefined) {
+    // A URL that names the root user unsets CASSIO_USER.
+    if (user !== undefined || !('CASSIO_USER' in ofUrl)) return { user }
+    // A secret cannot be a function.
+    if (typeof given.password === 'function') return { user: ROOT_USER }
+    return { secret: given.password, password: undefined }
+  }
   const password = CASSIO_PASSWORD_FILE
     ? rereading(() => readText(CASSIO_PASSWORD_FILE, 'the password file'))
     : variables.CASSIO_PASSWORD

@@ -111,6 +111,20 @@ test("url: the program's own login or TLS function: the named CA still counts", 
   }
 })
 
+test('url: the user or the password is an option: the other one is kept', async () => {
+  const url = `cassio://${host}?ca=${caFile}`
+  const cases: [Variables, ClientOptions][] = [
+    [{ CASSIO_URL: urlOf('ann', `?ca=${caFile}`) }, { user: 'ann' }],
+    [{ CASSIO_URL: url, CASSIO_PASSWORD_FILE: secretFile }, { user: 'ann' }],
+    [{ CASSIO_URL: url, CASSIO_USER: 'ann', CASSIO_TOKEN: 'other' }, { password: PASSWORD }],
+    [{ CASSIO_URL: `cassio://default@${host}` }, { password: PASSWORD }],
+    [{ CASSIO_URL: `cassio://:old@${host}` }, { password: PASSWORD }],
+    [{ CASSIO_URL: `cassio://:old@${host}?ca=${caFile}` }, { password: () => PASSWORD }],
+  ]
+  for (const [variables, own] of cases) expect(await read(variables, own)).toBe('plain')
+  await expect(read({ CASSIO_URL: url }, { password: PASSWORD })).rejects.toThrow('needs user')
+}, 120_000)
+
 const onLinux = process.platform === 'linux' ? test : test.skip
 
 onLinux(
