@@ -101,13 +101,14 @@ function tlsOf(variables: Variables): ClientOptions['tls'] {
   const { CASSIO_TLS_CA: ca, CASSIO_TLS_CERT: cert, CASSIO_TLS_KEY: key } = variables
   const servername = variables.CASSIO_TLS_SERVERNAME
   if ((ca ?? cert ?? key ?? servername) === undefined) return undefined
+  // Latin-1 keeps the bytes, so that the PEM reader can recognise other formats.
   const read = () => ({
-    ca: ca && readText(ca, 'the CA file'),
-    cert: cert && readText(cert, 'the certificate file'),
-    key: key && readText(key, 'the key file'),
+    ca: ca && readBytes(ca, 'the CA file').toString('latin1'),
+    cert: cert && readBytes(cert, 'the certificate file').toString('latin1'),
+    key: key && readBytes(key, 'the key file').toString('latin1'),
     servername,
   })
-  return cert && key ? rereading(read) : read()
+  return (ca ?? cert) ? rereading(read) : read()
 }
 
 /** Reads now, so that a wrong path fails at once, and again whenever the client renews its login. */
@@ -118,11 +119,15 @@ function rereading<Value>(read: () => Value): () => Value {
 
 /** Reads a file without its byte-order mark and last line end. */
 function readText(path: string, what: string): string {
+  const bytes = new ToUtf8().push(readBytes(path, what), true)
+  return bytes.toString().replace(/\r?\n$/, '')
+}
+
+function readBytes(path: string, what: string): Buffer {
   // The next message would quote the private key.
   if (path.includes('-----BEGIN')) throw configError(`${what} must be a path, not PEM`)
   try {
-    const bytes = new ToUtf8().push(readSettingFile(path), true)
-    return bytes.toString().replace(/\r?\n$/, '')
+    return readSettingFile(path)
   } catch (error) {
     throw configError(`${what} cannot be read: ${(error as Error).message}`)
   }

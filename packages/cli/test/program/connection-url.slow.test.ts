@@ -1,9 +1,11 @@
 import { spawn } from 'node:child_process'
+import { X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { CassioClient, type ClientOptions } from '@cassiopeia/client'
+import { createAuthority } from '@cassiopeia/env'
 import type { Variables } from '@cassiopeia/protocol'
 import { startCluster } from '@cassiopeia/server'
 import { main } from '../../src/main'
@@ -124,6 +126,22 @@ test('url: the user or the password is an option: the other one is kept', async 
   for (const [variables, own] of cases) expect(await read(variables, own)).toBe('plain')
   await expect(read({ CASSIO_URL: url }, { password: PASSWORD })).rejects.toThrow('needs user')
 }, 120_000)
+
+test('url: the CA file is replaced: the client reads it again', async () => {
+  const path = join(folder, 'replaced.crt')
+  writeFileSync(path, createAuthority({ days: 1 }).cert)
+  const client = new CassioClient(urlOf('ann', `?ca=${path}`), { connectTimeoutMs: 60_000 })
+  await expect(client.connect()).rejects.toThrow('not signed by a trusted CA')
+  writeFileSync(path, Buffer.from(`\ufeff${await cluster.ca()}`, 'utf16le'))
+  await client.connect()
+  await client.disconnect()
+})
+
+test('url: the CA file is DER: the error says how to convert it', async () => {
+  const path = join(folder, 'ca.der')
+  writeFileSync(path, new X509Certificate(await cluster.ca()).raw)
+  await expect(read({ CASSIO_URL: urlOf('ann', `?ca=${path}`) })).rejects.toThrow('-inform der')
+})
 
 const onLinux = process.platform === 'linux' ? test : test.skip
 
