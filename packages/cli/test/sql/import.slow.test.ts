@@ -1,5 +1,5 @@
 import { execFileSync, spawnSync } from 'node:child_process'
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
@@ -150,6 +150,8 @@ describe('cassio sql --import: SQLite', () => {
       await expect(run(`sql --import ${cut}`)).rejects.toThrow('the dump is cut off')
       file('live.db-wal', Buffer.from([0x37, 0x7f]))
       await expect(run(`sql --import ${file('live.db', bytes)}`)).rejects.toThrow('live.db-wal')
+      symlinkSync('live.db', join(folder, 'link.db'))
+      await expect(run(`sql --import ${join(folder, 'link.db')}`)).rejects.toThrow('live.db-wal')
       expect(await run(`sql --import ${shop} --plan`)).toContain('would import 1,107 rows')
       expect((await client.sql.schema()).tables).toEqual([])
     },

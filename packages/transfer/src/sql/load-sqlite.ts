@@ -1,4 +1,4 @@
-import { open, stat } from 'node:fs/promises'
+import { open, realpath, stat } from 'node:fs/promises'
 import { invalid } from '@cassiopeia/protocol'
 import { explainStaging, type Staging } from './staging'
 
@@ -47,8 +47,10 @@ export async function loadSqlite(
 
 /** Stats the file. @throws CassioError if a WAL or a journal holds part of the database. */
 async function stateOf(path: string): Promise<{ size: number; mtimeMs: number }> {
-  if (await isFilled(`${path}-wal`)) throw inUse(path, `has its latest changes in ${path}-wal`)
-  if (await isFilled(`${path}-journal`)) throw inUse(path, 'is in the middle of a transaction')
+  // SQLite keeps these files beside the database itself, not beside a link to it.
+  const real = await realpath(path).catch(() => path)
+  if (await isFilled(`${real}-wal`)) throw inUse(path, `has its latest changes in ${real}-wal`)
+  if (await isFilled(`${real}-journal`)) throw inUse(path, 'is in the middle of a transaction')
   return stat(path)
 }
 
