@@ -222,6 +222,24 @@ describe('import: from a running Redis', () => {
     },
   )
 
+  testWith('redis-server')(
+    'databases are swapped, which Redis does not report: it is followed',
+    async () => {
+      await start()
+      await redis.ask('MSET', 'changed', 'old', 'gone', 'old')
+      await redis.ask('EVAL', "redis.call('select', 1) redis.call('set', 'changed', 'new')", 0)
+      await importAndEnd(() => redis.ask('SWAPDB', 0, 1))
+      expect(await contents(ours)).toEqual(await contents(redis))
+    },
+  )
+
+  testWith('redis-server')('a replica is cut off from its master: it is not in step', async () => {
+    const master = await startRedis(cleanup, ['--requirepass', PASSWORD])
+    await start(['--replicaof', ...master.split(':')])
+    const { stdout } = await importing(`redis://${address}`, '--once', '--json').exited
+    expect(stdout).toContain('"state":"behind"')
+  })
+
   testWith('redis-server')('a deleted key returns, and Redis is emptied: it stays', async () => {
     await start()
     await addKeys()

@@ -111,6 +111,10 @@ export class RedisCopy {
   private reportsChanges = true
   /** Whether keys may differ from Redis without a reported change, so that a pass is due. */
   private needsPass = true
+  /** The statistics of SWAPDB, which changes all keys without a report. */
+  private swaps: string | undefined
+  /** How long Redis has lacked its master's changes; 0 unless it is a disconnected replica. */
+  private staleMs = 0
   /** Whether an earlier pass or run may already have copied the keys that SCAN lists. */
   private mayHaveCopies: boolean
   /** Whether the user has asked to end, and the import is copying the last changes. */
@@ -165,6 +169,7 @@ export class RedisCopy {
   private async step(): Promise<boolean> {
     const { signal, clock, onFollowed, onCopied } = this.options
     const once = this.options.once || this.isFinishing
+    await this.inspect()
     if (this.needsPass) {
       const fromMs = clock.nowMs()
       // Keys that were queued before Redis was emptied must still see `needsPass`.
@@ -174,7 +179,8 @@ export class RedisCopy {
       const isWhole = await this.pass()
       if (!isWhole || !this.reportsChanges) this.needsPass = true
       if (!isWhole) return false
-      this.totals.upToMs = fromMs
+      this.totals.upToMs = fromMs - this.staleMs
+      await this.inspect()
       // Redis does not say which database was emptied, so another one may cause endless passes.
       const isRepeatedAgain = this.totals.complete && this.needsPass
       if (!this.totals.complete) {
@@ -185,7 +191,11 @@ export class RedisCopy {
       if (this.reportsChanges && !isRepeatedAgain) return false
       if (once) return true
       const passMs = clock.nowMs() - fromMs
-      onFollowed({ behindMs: passMs, changes: this.totals.changes, hasStreams: false })
+      onFollowed({
+        behindMs: passMs + this.staleMs,
+        changes: this.totals.changes,
+        hasStreams: false,
+      })
       await pause(Math.min(PASS_PAUSE_MAX_MS, Math.max(PASS_PAUSE_MIN_MS, passMs)), signal)
       return false
     }
@@ -195,13 +205,32 @@ export class RedisCopy {
     return false
   }
 
+  /** Looks for the two events that make the copy outdated, and that Redis does not report. */
+  private async inspect(): Promise<void> {
+    const [replication, commands] = await this.retry(() =>
+      Promise.all([this.source.info('replication'), this.source.info('commandstats')]),
+    )
+    const swaps = commands.get('cmdstat_swapdb')
+    if (swaps !== this.swaps) this.needsPass = true
+    this.swaps = swaps
+    const isStale = replication.get('master_link_status') === 'down'
+    if (isStale && this.staleMs === 0) {
+      this.options.onNote(
+        'This Redis is a replica that has lost its master, so it may lack writes. Wait until it reconnects, or import the master.',
+      )
+    }
+    // Redis rounds the seconds down, and answers -1 if it has never been connected.
+    const seconds = Math.max(0, Number(replication.get('master_link_down_since_seconds') ?? 0))
+    this.staleMs = isStale ? 1_000 * (seconds + 1) : 0
+  }
+
   /**
    * Copies all changes that Redis has acknowledged by now.
    * @returns false when reports of changes were lost.
    */
   private async follow(): Promise<boolean> {
     const { clock, onFollowed } = this.options
-    const fromMs = clock.nowMs()
+    const fromMs = clock.nowMs() - this.staleMs
     if (!(await this.catchUp())) return false
     this.retryPolicy.succeeded()
     for (const key of this.isFinishing ? this.streams.keys() : []) {
