@@ -10,7 +10,7 @@ import {
   toLiteral,
   type Value,
 } from '@cassiopeia/cql'
-import { FORMULA, lineOf } from '@cassiopeia/transfer'
+import { resultLine, withApostrophe } from '@cassiopeia/transfer'
 import type { Style } from '../output/style'
 import { renderMessage } from '../output/value'
 import { tableLines } from '../sql/render-rows'
@@ -47,15 +47,14 @@ export function jsonPage({ columns, rows }: RowsResult): string {
 
 /** Text that a spreadsheet would run as a formula gets a leading apostrophe, as in `cassio sql`. */
 export function csvPage({ columns, rows }: RowsResult, hasHeader: boolean): string {
-  const guarded = (text: string) => (text.startsWith("'") || FORMULA.test(text) ? `'${text}` : text)
-  const cellOf = (value: Value, at: number): string => {
+  const cellOf = (value: Value, at: number): string | null => {
     const { type } = columns[at]!
-    const text = textOf(type, value) ?? ''
-    return NUMBER_KINDS.has(type.kind) ? text : guarded(text)
+    const text = textOf(type, value)
+    return text === null || NUMBER_KINDS.has(type.kind) ? text : withApostrophe(text)
   }
   const lines = rows.map((row) => row.map(cellOf))
-  if (hasHeader) lines.unshift(columns.map(({ name }) => guarded(name)))
-  return lines.map((cells) => lineOf(cells, ',')).join('')
+  if (hasHeader) lines.unshift(columns.map(({ name }) => withApostrophe(name)))
+  return lines.map(resultLine).join('')
 }
 
 function textOf(type: CqlType, value: Value): string | null {

@@ -1,5 +1,5 @@
 import type { SqlRows, SqlValue } from '@cassiopeia/protocol'
-import { FORMULA, lineOf } from '@cassiopeia/transfer'
+import { resultLine, withApostrophe } from '@cassiopeia/transfer'
 import type { Style } from '../output/style'
 import { renderText, toJson } from '../output/value'
 
@@ -47,10 +47,10 @@ export function cellText(value: SqlValue): string {
 /** Formats a CSV line. Text that a spreadsheet would run as a formula gets a leading apostrophe. */
 export function csvLine(values: readonly SqlValue[]): string {
   const cells = values.map((value) => {
-    if (typeof value !== 'string') return value === null ? '' : plainText(value)
-    return value.startsWith("'") || FORMULA.test(value) ? `'${value}` : value
+    if (typeof value !== 'string') return value === null ? null : plainText(value)
+    return withApostrophe(value)
   })
-  return lineOf(cells, ',')
+  return resultLine(cells)
 }
 
 /** Converts a row for `--json`. If two columns are called `id`, the second becomes `id:2`. */

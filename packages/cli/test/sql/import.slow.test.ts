@@ -270,6 +270,20 @@ describe('cassio sql --import: CSV', () => {
     ])
   })
 
+  test('the output of --csv: restores empty text, and text that looks like a formula', async () => {
+    await client.sql.applySchema('CREATE TABLE t (a TEXT PRIMARY KEY, b TEXT, c TEXT)')
+    await client.sql.write(
+      `INSERT INTO t VALUES ('', NULL, ''), ('+49 30', '', NULL), ('''tis', '",', ''), ('x', ',', NULL)`,
+    )
+    const rows = await rowsOf('SELECT * FROM t ORDER BY a')
+    const path = file('t.csv', await run('sql --csv "SELECT * FROM t"'))
+    await client.sql.write('DELETE FROM t')
+    await run(`sql --import ${path}`)
+    expect(await rowsOf('SELECT * FROM t ORDER BY a')).toEqual(rows)
+    await run(`sql --import ${file('t.csv', "a,b\ny,'-'\n")}`)
+    expect(await rowsOf("SELECT b FROM t WHERE a = 'y'")).toEqual([["'-'"]])
+  })
+
   test('mistakes: are named, and nothing is written', async () => {
     await client.sql.applySchema(ITEMS)
     const fails = (content: string, flags = '--into items') =>

@@ -171,8 +171,13 @@ interface Layout {
   readonly needsTypes: boolean
 }
 
-export function lineOf(cells: readonly string[], separator: string): string {
+function lineOf(cells: readonly string[], separator: string): string {
   return `${cells.map((cell) => quoted(cell, separator)).join(separator)}\r\n`
+}
+
+/** Formats a line of a query's result. Null is an empty cell, and empty text is `""`. */
+export function resultLine(cells: readonly (string | null)[]): string {
+  return `${cells.map((cell) => (cell === null ? '' : quoted(cell, ',') || '""')).join()}\r\n`
 }
 
 /** Quotes a cell if it contains any common separator, since programs guess the file's separator. */

@@ -28,6 +28,10 @@ export class InputWarnings {
     this.add(`${which} skipped (${begin}), as the column names are in line ${lines + 1}.`)
   }
 
+  removedApostrophes(): void {
+    this.add('Apostrophes that keep texts from becoming formulas were removed.')
+  }
+
   /** @param remark A whole sentence, reported once however often it is added. */
   add(remark: string): void {
     this.others.add(remark)

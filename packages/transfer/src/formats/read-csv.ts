@@ -19,6 +19,8 @@ export interface TableOptions extends Pick<RowShape, 'trim' | 'warnings' | 'layo
   readonly separator: string | undefined
   /** The column names, for a table whose first row does not contain them. */
   readonly columns: readonly string[] | undefined
+  /** Whether an empty cell without quotes is null, unless `--null` names another text. */
+  readonly emptyIsNull?: boolean
 }
 
 export interface CsvOptions extends RowShape, TableOptions {}
@@ -30,7 +32,7 @@ export interface TableRows {
   readonly rows: readonly { readonly row: CsvRow; readonly line: number }[]
 }
 
-/** The cells by column name. Only `--null` makes a cell null. */
+/** The cells by column name. Only `--null` and `emptyIsNull` make a cell null. */
 export type CsvRow = Readonly<Record<string, string | null>>
 
 interface RawRecord {
@@ -169,7 +171,8 @@ async function* readRows(
   for await (const record of rows) {
     const { raw, line } = record
     const location = () => `line ${line}`
-    if (record.cells.every((cell) => cell.trim() === '')) continue
+    const isText = !isFirst && reading.emptyIsNull && raw.includes('"')
+    if (!isText && record.cells.every((cell) => cell.trim() === '')) continue
     const hasQuotes = record.cells.some((cell) => cell.trimStart().startsWith('"'))
     const cells = () =>
       hasQuotes ? withoutStrayQuotes(record.cells, raw, separator, location()) : record.cells
@@ -180,7 +183,7 @@ async function* readRows(
       if (given === undefined || layout.flags.header || isAlike(cells(), given)) continue
       warnings.add(readAsValues(location()))
     }
-    const read = () => ({ row: columns!.row(cells(), raw, location()), line })
+    const read = () => ({ row: columns!.row(cells(), raw, separator, location()), line })
     batch.push(...unlessBad(reading.badLines, read))
     if (batch.length < BATCH_ROWS) continue
     yield { names: columns!.names, rows: batch }
@@ -268,7 +271,7 @@ class Columns {
    *
    * @throws CassioError CASSIO_INVALID for a cell without a column.
    */
-  row(cells: readonly string[], raw: string, location: string): CsvRow {
+  row(cells: readonly string[], raw: string, separator: string, location: string): CsvRow {
     const { names } = this
     const { warnings, layout = PLAIN_LAYOUT } = this.reading
     const surplus = cells.slice(names.length).find((cell) => cell !== '')
@@ -281,12 +284,16 @@ class Columns {
     }
     if (cells.length < names.length) warnings.shortRow(location)
     const row: [name: string, cell: string | null][] = []
-    const mayHaveNull = layout.flags.null !== undefined || raw.includes('\\')
-    const quoted = mayHaveNull ? quotedCells(cells, raw) : undefined
+    const emptyIsNull = this.reading.emptyIsNull && !layout.flags.null
+    const mayHaveNull = emptyIsNull || layout.flags.null !== undefined || raw.includes('\\')
+    const quoted = mayHaveNull ? quotedCells(cells, raw, separator) : undefined
     for (let i = 0; i < names.length; i += 1) {
       const [name, cell = ''] = [names[i], cells[i]]
       if (name === null) continue
-      const isNull = quoted !== undefined && !quoted[i] && layout.isNull(cell, warnings)
+      const isNull =
+        quoted !== undefined &&
+        !quoted[i] &&
+        ((emptyIsNull && cell === '') || layout.isNull(cell, warnings))
       if (name !== '') row.push([name!, isNull ? null : cell])
       else if (cell !== '') row.push(this.unnamed(cell, i, location))
     }
@@ -303,14 +310,15 @@ class Columns {
   }
 }
 
-/** Returns for each cell whether it has text in quotes, which the parser does not report. */
-function quotedCells(cells: readonly string[], raw: string): boolean[] {
+/** Returns for each cell whether it is in quotes, which the parser does not report. */
+function quotedCells(cells: readonly string[], raw: string, separator: string): boolean[] {
   let from = 0
   return cells.map((cell) => {
     const written = raw.indexOf(cell.replaceAll('"', '""'), from)
-    if (cell === '' || written < 0) return false
-    from = written + cell.length
-    return raw[written - 1] === '"'
+    const end = raw.indexOf(separator, written < 0 ? from : written + cell.length)
+    const text = raw.slice(from, end < 0 ? undefined : end)
+    from = end + separator.length
+    return text.trimStart().startsWith('"')
   })
 }
 

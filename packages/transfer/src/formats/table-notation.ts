@@ -34,6 +34,11 @@ const LIST_SEPARATOR = ', '
 /** Matches text that a spreadsheet would take for a formula, including full-width signs. */
 export const FORMULA = /^\s*[=+\-@＝＋－＠]|^[\t\r\n]/
 
+/** Adds an apostrophe to text that begins like a formula, or with an apostrophe. */
+export function withApostrophe(text: string): string {
+  return text.startsWith("'") || FORMULA.test(text) ? `'${text}` : text
+}
+
 /** A line of an export, with its key and value still in the export's JSON notation. */
 export interface EntryInNotation {
   readonly key: unknown

@@ -10,12 +10,15 @@ import {
 import { quoted, type Statement } from '@cassiopeia/sql'
 import { COLUMNS_ADVICE, indexOfName, PLAIN_LAYOUT, signOfInfinity } from '../formats/file-layout'
 import { type CsvRow, readTable, type TableOptions } from '../formats/read-csv'
+import { withApostrophe } from '../formats/table-notation'
 import { affinityOf, explainStaging, type StagedColumn, type Staging } from './staging'
 
 export interface CsvTarget extends TableOptions {
   /** The name of the table in the cluster. Case is ignored. */
   readonly table: string
   readonly schema: SqlSchemaAnswer
+  /** `cassio sql --csv` writes this mark. Files without it keep all their apostrophes. */
+  readonly hasByteOrderMark: boolean
   /** Returns the id that the cluster's table would give this row, without keeping the row. */
   nextId(table: string, insert: string, values: readonly SqlValue[]): Promise<bigint>
 }
@@ -28,7 +31,7 @@ const BYTES = /^x'((?:[0-9a-f]{2})*)'$/i
 /**
  * Loads CSV rows into the staging database, an in-memory SQLite from which they are later copied to
  * the cluster. Cells are passed as text, and SQLite converts them by column type. An empty cell is
- * NULL, or empty text in a text column that is NOT NULL.
+ * NULL, or empty text in a text column that is NOT NULL. In any text column, `""` is empty text.
  *
  * Rows without a value for their INTEGER PRIMARY KEY are numbered here, from the id that the
  * cluster would assign next. If the cluster numbered them, sending a batch again after a lost
@@ -50,7 +53,7 @@ export async function loadCsv(
     2 * cells.filter((cell) => indexOfName(names, cell) >= 0).length > cells.length
   let loader: RowLoader | undefined
   staging.db.run('BEGIN')
-  for await (const batch of readTable(chunks, head, target, isHeader)) {
+  for await (const batch of readTable(chunks, head, { ...target, emptyIsNull: true }, isHeader)) {
     const given = batch.names.filter((each): each is string => Boolean(each))
     loader ??= new RowLoader(staging, name, columnsFor(given, name, staging, names, target), target)
     loader.namelessAt = batch.names.indexOf('')
@@ -205,10 +208,13 @@ class RowLoader {
   }
 
   private valueOf(cell: string | null, column: StagedColumn, line: number): SqlValue {
-    if (cell === null) return null
-    if (cell === '') {
-      const isText = !column.isNullable || this.target.layout?.flags.null
+    if (!cell) {
+      const isText = cell === '' || (!column.isNullable && !this.target.layout?.flags.null)
       return isText && affinityOf(column.type) === 'TEXT' ? '' : null
+    }
+    if (this.target.hasByteOrderMark && cell[0] === "'" && withApostrophe(cell.slice(1)) === cell) {
+      this.target.warnings.removedApostrophes()
+      return cell.slice(1)
     }
     const sign = signOfInfinity(cell)
     // SQLite has no word for infinity, but reads a number beyond its range as one.

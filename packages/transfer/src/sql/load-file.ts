@@ -42,7 +42,11 @@ export async function loadFile(
     if (isDump(endings, head)) {
       refuseTableOptions(options, 'a dump')
       yield await loadDump(staging, text, head, options.schema.sql)
-    } else yield await loadCsv(staging, text, head, { ...options, table: options.into ?? stem! })
+    } else {
+      const table = options.into ?? stem!
+      const hasByteOrderMark = magic.toString('utf8', 0, 3) === '\ufeff'
+      yield await loadCsv(staging, text, head, { ...options, table, hasByteOrderMark })
+    }
   }
   for await (const _ of withHead(whole, options.encoding, load));
 }

@@ -229,7 +229,7 @@ class CellReader {
 
   private withoutApostrophe(cell: string): string {
     if (this.hasBackslashes || cell[0] !== "'" || !needsApostrophe(cell.slice(1))) return cell
-    this.reading.warnings.add('Apostrophes that keep texts from becoming formulas were removed.')
+    this.reading.warnings.removedApostrophes()
     return cell.slice(1)
   }
 }
