@@ -8,6 +8,8 @@ const node = { partitionBits: 10, antiEntropy: false }
 /** Starts node 0 again while it reaches no other node. Its clients reach it. */
 async function restartCutOff(cluster: SimulatedCluster) {
   cluster.kill(0)
+  // Otherwise its start first waits for the time that it had reserved.
+  await cluster.advance(1_500)
   for (const other of [1, 2]) cluster.pause(other)
   const restarted = cluster.restart(0)
   restarted.catch(() => {})

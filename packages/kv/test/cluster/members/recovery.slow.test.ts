@@ -93,6 +93,9 @@ describe('recovery', () => {
       const newcomer = await cluster.run(cluster.startNewcomer())
       await cluster.advance(2_000)
       await cluster.run(cluster.members.ask('change', { add: [cluster.contactPoints[newcomer]!] }))
+      // The other two voters may have decided the change before this node has heard of it.
+      const moveOfSurvivor = async () => (await client.status(cluster.contactPoints[0])).move
+      while ((await cluster.run(moveOfSurvivor())) === null) await cluster.advance(5)
       for (const index of [1, 2]) cluster.kill(index)
       await cluster.run(cluster.restart(0, { recover: true }))
       await cluster.advance(RECOVERED_MS + 5_000)
