@@ -41,11 +41,17 @@ export function chooseVoters(
   const staying = members.filter(({ phase }) => phase !== 'draining')
   const fit = staying.filter(({ id }) => isFit(id))
   const isSpread = staying.some(({ datacenter }) => datacenter !== fit[0]?.datacenter)
+  // A member that is down does not raise the count: a container that keeps crashing leaves one at
+  // each start. Long silent voters lower it, but not below three, since one survives no failure.
+  const usable = fit.filter(({ id }) => isLive(id) || present.includes(id)).length
+  const silent = staying.length - fit.length
+  const machines = Math.max(usable, present.length - silent, Math.min(present.length, 3))
+  const most = voterCount(Math.min(machines, staying.length))
   if (scheme === undefined || fit.length === 0 || !isSpread) {
     const candidates = staying.length > 0 ? staying : members
-    return overRacks(candidates, voterCount(staying.length), { present, isFit, isLive })
+    return overRacks(candidates, most, { present, isFit, isLive })
   }
-  const chosen = votesByDatacenter(fit, present, scheme).flatMap(({ candidates, votes }) =>
+  const chosen = votesByDatacenter(fit, present, scheme, most).flatMap(({ candidates, votes }) =>
     overRacks(candidates, votes, { present, isFit, isLive }),
   )
   // Voters in three datacenters recover when a silent one returns. A single voter, once lost, would
@@ -86,6 +92,7 @@ function votesByDatacenter(
   members: readonly ClusterMember[],
   present: readonly string[],
   scheme: Scheme,
+  most: number,
 ): Location[] {
   const ranked = [...new Set(members.map(({ datacenter }) => datacenter))].sort().map((name) => {
     const candidates = members.filter(({ datacenter }) => datacenter === name)
@@ -95,7 +102,7 @@ function votesByDatacenter(
   })
   // Earlier datacenters get the leftover votes, so the home comes first, then those with data.
   ranked.sort((a, b) => b.role - a.role || b.voters - a.voters)
-  for (let count = voterCount(members.length); ; count -= 2) {
+  for (let count = Math.min(most, voterCount(members.length)); ; count -= 2) {
     const locations = ranked.map(({ candidates }): Location => ({ candidates, votes: 0 }))
     for (let given = 0; given < count; given += 1) {
       const open = locations.filter(({ candidates, votes }) => votes < candidates.length)

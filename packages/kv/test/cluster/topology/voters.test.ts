@@ -33,6 +33,19 @@ test('voters: one drains, and one of two other members is down: the live one get
   expect(chosen).toEqual([...'bcdeg'])
 })
 
+test.each([
+  ['two of five are long silent: the other three vote', 'abcde', 'abcde', 'de', '', 'abc'],
+  ['two of five have just stopped: all stay', 'abcde', 'abcde', '', 'de', 'abcde'],
+  ['one of three is long silent: all stay', 'abc', 'abc', 'c', '', 'abc'],
+  ['one of four has returned empty: its heir votes too', 'abcde', 'abc', '', 'c', 'abcde'],
+  ['one keeps returning empty: a live member gets its vote', 'abcdef', 'abc', 'c', 'de', 'abf'],
+])('voters: %s', (_, ids, present, unfit, down, wanted) => {
+  const members = [...ids].map((id) => member(id))
+  const isFit = (id: string) => !unfit.includes(id)
+  const isLive = (id: string) => isFit(id) && !down.includes(id)
+  expect(chooseVoters(members, [...present], isFit, isLive).sort()).toEqual([...wanted])
+})
+
 describe('voters: by datacenter', () => {
   /** 'eeww' stands for two members in each of the datacenters e and w. */
   function choose(sites: string, home: string, present: string[] = [], unfit = ''): string[] {
