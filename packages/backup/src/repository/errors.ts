@@ -23,6 +23,12 @@ export function isDamage(error: unknown): error is CassioError {
   return error instanceof CassioError && error.code === 'CASSIO_CORRUPT'
 }
 
+/** Whether a disk has opened a file, but cannot read it. A lost volume fails to open it too. */
+export function isBadSector(error: unknown): boolean {
+  const cause = (error as Error).cause as NodeJS.ErrnoException | undefined
+  return cause?.code === 'EIO' && cause.syscall === 'read'
+}
+
 /** An object is intact, but was encrypted with a different key, or not encrypted at all. */
 export class WrongKey extends CassioError {
   constructor(message: string, advice: string) {

@@ -1,7 +1,7 @@
 import type { Bucket, GetOptions } from '@cassiopeia/bucket'
 import type { Random } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
-import { damaged, isDamage } from './errors'
+import { damaged, isBadSector, isDamage } from './errors'
 import { decodeManifest, type Manifest } from './manifest'
 import {
   byAge,
@@ -156,7 +156,8 @@ export class Repository {
   }
 
   async has(point: string): Promise<boolean> {
-    return (await this.bucket.get(manifestName(point), this.call)) !== undefined
+    const range = { offset: 0, length: 0 }
+    return (await this.bucket.get(manifestName(point), { ...this.call, range })) !== undefined
   }
 
   /** @throws CassioError as `openObject`. */
@@ -172,8 +173,8 @@ export class Repository {
 
   /**
    * Reads an object or a range of it, and returns the result of `check` on its bytes.
-   * @throws CassioError CASSIO_CORRUPT if the object is missing, or if `check` finds damage each
-   * time.
+   * @throws CassioError CASSIO_CORRUPT if the object is missing, or if each read meets a bad sector
+   * or `check` finds damage.
    */
   async read<Result>(
     name: string,
@@ -181,14 +182,16 @@ export class Repository {
     check: (bytes: Buffer) => Result,
   ): Promise<Result> {
     for (let reads = 1; ; reads++) {
-      const bytes = await this.bucket.get(name, { ...this.call, range })
-      if (bytes === undefined) throw damaged(name, 'is missing')
       try {
+        const bytes = await this.bucket.get(name, { ...this.call, range })
+        if (bytes === undefined) break
         return check(bytes)
-      } catch (error) {
+      } catch (cause) {
+        const error = isBadSector(cause) ? damaged(name, 'cannot be read: EIO') : cause
         if (!isDamage(error) || reads === READS_MAX) throw error
       }
     }
+    throw damaged(name, 'is missing')
   }
 
   /** Seals an object (see `Seal`), and stores it with `write`. @returns its stored size. */
