@@ -87,10 +87,7 @@ export class DirectoryBucket implements Bucket {
   async *folders(folder: string, options: BucketCallOptions = {}): AsyncIterable<string> {
     checkFolder(folder)
     for (const name of await this.entriesOf(folder, options)) {
-      for await (const _ of this.list(`${name}/`, options)) {
-        yield `${name}/`
-        break
-      }
+      if (await this.mayHaveObjects(`${name}/`, options)) yield `${name}/`
     }
   }
 
@@ -143,6 +140,17 @@ export class DirectoryBucket implements Bucket {
     // The top of a volume has a `lost+found`, which only root may read.
     const own = names.filter((name) => isOwnName(name) && name !== 'lost+found')
     return own.map((name) => folder + name)
+  }
+
+  /** A forbidden folder counts as filled, so only a caller that looks into it gets the refusal. */
+  private async mayHaveObjects(folder: string, options: BucketCallOptions): Promise<boolean> {
+    try {
+      for await (const _ of this.list(folder, options)) return true
+      return false
+    } catch (error) {
+      if ((error as CassioError).code === 'CASSIO_BUCKET_REFUSED') return true
+      throw error
+    }
   }
 
   private async sizeOf(name: string): Promise<number | 'folder' | undefined> {

@@ -49,6 +49,10 @@ export function lineName(clusterId: string, number: number): string {
   return number === 1 ? clusterId : `${clusterId}.${number}`
 }
 
+export function isLineName(folder: string): boolean {
+  return /^[\da-f]{32}$/.test(parseLineName(folder).clusterId)
+}
+
 export function parseLineName(line: string): { clusterId: string; number: number } {
   const [, clusterId = line, number = 1] = /^(.*)\.([1-9]\d{0,5})$/s.exec(line) ?? []
   return { clusterId, number: Number(number) }

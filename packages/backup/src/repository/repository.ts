@@ -6,6 +6,7 @@ import { decodeManifest, type Manifest } from './manifest'
 import {
   byAge,
   type ChainName,
+  isLineName,
   type MarkName,
   manifestName,
   type PointName,
@@ -84,7 +85,7 @@ export class Repository {
   /** Lists the lines that have at least one point. */
   async lines(): Promise<string[]> {
     const lines: string[] = []
-    for (const folder of await this.folders('')) {
+    for (const folder of (await this.folders('')).filter(isLineName)) {
       if ((await this.latestPoint(folder)) !== undefined) lines.push(folder)
     }
     return lines.sort()

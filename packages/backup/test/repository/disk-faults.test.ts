@@ -1,7 +1,7 @@
 import { openBucket } from '@cassiopeia/bucket'
 import type { Disk } from '@cassiopeia/env'
 import { systemError } from '../../../env/src/system-error'
-import { checkPoints, Repository, Runner } from '../../src'
+import { checkPoints, choosePoint, Repository, Runner } from '../../src'
 import type { RunOptions } from '../../src/runner/runner'
 import { all, DAY_MS, World } from '../runner/world'
 
@@ -51,3 +51,15 @@ test.each(['manifest', 'cells-000000', 'uploads/'])(
     ])
   },
 )
+
+test("directory: another program's unreadable folder is ignored, but not the cluster's own", async () => {
+  const { world, bad, bucket, repository, backUp } = onDisk()
+  await world.run(() => bucket.put('System Volume Information/log', Buffer.of(1)))
+  bad.scandir = /System Volume/
+  const { point } = await backUp()
+  expect(await world.run(() => choosePoint(repository))).toEqual(point)
+  bad.scandir = new RegExp(point.chain)
+  for (const call of [backUp, () => world.run(() => choosePoint(repository))]) {
+    await expect(call()).rejects.toMatchObject({ code: 'CASSIO_BUCKET_REFUSED' })
+  }
+})
