@@ -120,7 +120,10 @@ export interface RetentionOptions {
   readonly failed?: PointName | undefined
 }
 
-/** Deletes what has expired. Stops at the first failure, and returns it as `problem`. */
+/**
+ * Deletes what has expired. Skips an object that it may not delete, and stops at any other failure.
+ * Returns either error as `problem`.
+ */
 export async function applyRetention(
   repository: Repository,
   options: RetentionOptions,
@@ -130,12 +133,20 @@ export async function applyRetention(
     invariant(name.startsWith(uploadsFolder(newest.line)), 'retention stays in its own line')
   }
   const deleted: Deleted = { chains: 0, objects: 0, bytes: 0 }
-  const remove = (names: Iterable<string>, sizes: Sizes, limit = REQUESTS_MAX) =>
-    forEach(names, limit, async (name) => {
+  const removeOne = async (name: string, sizes: Sizes) => {
+    try {
       await repository.delete(name)
-      deleted.objects += 1
-      deleted.bytes += sizes.get(name) ?? 0
-    })
+    } catch (error) {
+      if (!(error instanceof CassioError) || error.code !== 'CASSIO_BUCKET_REFUSED') throw error
+      deleted.problem ??= error
+      return false
+    }
+    deleted.objects += 1
+    deleted.bytes += sizes.get(name) ?? 0
+    return true
+  }
+  const remove = (names: Iterable<string>, sizes: Sizes) =>
+    forEach(names, REQUESTS_MAX, (name) => removeOne(name, sizes))
   try {
     const chains: ChainListing[] = []
     for (const { name } of await repository.chains(newest.line)) {
@@ -154,18 +165,21 @@ export async function applyRetention(
     // After a failed run, only the expired chains tell which segments to delete. If those must stay
     // for now, keep the chains too. Otherwise only a full backup could free the segments.
     const waits = failed !== undefined && plan.mayBeWriting && segments.size > 0
-    for (const { points, sizes } of waits ? [] : plan.expired) {
-      const manifests = new Set(points.map(({ name }) => manifestName(name)).reverse())
-      await remove(manifests, sizes, 1)
-      await remove(
-        [...sizes.keys()].filter((name) => !manifests.has(name)),
-        sizes,
-      )
-      deleted.chains += 1
+    const kept = [...plan.kept]
+    for (const listing of waits ? [] : plan.expired) {
+      const [points, sizes] = [[...listing.points], new Map(listing.sizes)]
+      while (points.length > 0 && (await removeOne(manifestName(points.at(-1)!.name), sizes))) {
+        sizes.delete(manifestName(points.pop()!.name))
+      }
+      if (points.length > 0) kept.unshift({ ...listing, points })
+      else {
+        await remove(sizes.keys(), sizes)
+        deleted.chains += 1
+      }
     }
     await remove(plan.leftovers, new Map(chains.flatMap(({ sizes }) => [...sizes])))
     if (plan.mayBeWriting) return deleted
-    await remove(await unnamed(repository, plan.kept, segments), segments)
+    await remove(await unnamed(repository, kept, segments), segments)
   } catch (error) {
     if (!(error instanceof CassioError)) throw error
     deleted.problem = isUnreadable(error) ? segmentsKeptError(error) : error

@@ -63,3 +63,24 @@ test("directory: another program's unreadable folder is ignored, but not the clu
     await expect(call()).rejects.toMatchObject({ code: 'CASSIO_BUCKET_REFUSED' })
   }
 })
+
+test.each([
+  ['its full backup', '000000-[^/]+/manifest', 3],
+  ['a pack', '000000-[^/]+/cells', 2],
+])(
+  'directory: retention may not delete %s of a chain: later chains expire',
+  async (_, part, left) => {
+    const { world, bad, backUp, verify, names } = onDisk()
+    bad.unlink = new RegExp(`/000001-[^/]+/${part}`)
+    for (let day = 0; day < 5; day++) {
+      const file = world.putFile()
+      const { deleted } = await backUp()
+      expect(deleted?.problem?.code).toBe(day < 2 ? undefined : 'CASSIO_BUCKET_REFUSED')
+      await backUp()
+      world.cluster.deleteFile(file)
+      await world.simulation.advance(DAY_MS)
+    }
+    expect(await verify()).toStrictEqual(Array(left + 2).fill(undefined))
+    expect((await names()).filter((name) => name.includes('uploads/'))).toHaveLength(left)
+  },
+)
