@@ -188,8 +188,9 @@ export async function applyRetention(
 }
 
 /**
- * Finds the expired chains that hold the last copy of a keyspace. That is the case if the oldest
- * full backup that stays could not save the keyspace, and no later expired chain has it.
+ * Finds the expired chains that may hold the last copy of a keyspace. That is the case if the
+ * oldest readable full backup that stays could not save the keyspace, and no later expired chain
+ * has it. A chain that cannot be read, as after a change of the key, may have any keyspace.
  */
 async function withLastCopies(
   repository: Repository,
@@ -198,17 +199,20 @@ async function withLastCopies(
 ): Promise<ChainListing[]> {
   if (expired.length === 0) return []
   const later = chains.slice(chains.indexOf(expired.at(-1)!) + 1)
-  const [successor] = later.flatMap(({ points }) => points)
-  const manifest = await repository.manifest(successor!.name).catch(undefinedIfUnreadable)
-  const wanted = new Set(manifest?.lacking?.map(({ id }) => id))
+  let successor: Point | undefined
+  for (const listing of later.filter(({ points }) => points.length > 0)) {
+    successor ??= (await readablePoints(repository, listing)).find(({ number }) => number === 0)
+  }
+  const wanted = new Set(successor?.manifest.lacking?.map(({ id }) => id))
   const spared: ChainListing[] = []
   for (const listing of [...expired].reverse()) {
     if (wanted.size === 0) break
     const before = wanted.size
-    for (const { manifest } of await readablePoints(repository, listing)) {
+    const points = await readablePoints(repository, listing)
+    for (const { manifest } of points) {
       for (const { id } of manifest.keyspaces ?? []) wanted.delete(id)
     }
-    if (wanted.size < before) spared.push(listing)
+    if (wanted.size < before || points.length < listing.points.length) spared.push(listing)
   }
   return spared
 }

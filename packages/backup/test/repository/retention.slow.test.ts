@@ -267,3 +267,22 @@ test.each([true, false])(
     await world.expectAllRestore()
   },
 )
+
+test.each(['damaged', 'under a former key'])(
+  'retention: later points lack a keyspace, and a manifest is %s: its last chain stays',
+  async (fault) => {
+    const world = new World()
+    const cache = [{ name: 'cache', id: 257, replicationFactor: 1 }]
+    world.cluster.keyspaces = cache
+    const { point } = await world.backUp()
+    Object.assign(world.cluster, { keyspaces: [], lacking: cache })
+    if (fault !== 'damaged') world.key = Buffer.alloc(64, 'new')
+    for (let day = 1; day <= 5; day++) {
+      await world.simulation.advance(DAY_MS)
+      const { name } = (await world.backUp({ keepMs, isFull: true })).point
+      if (fault === 'damaged' && day === 1) world.s3.objects.set(`${name}/manifest`, Buffer.of(1))
+    }
+    world.key = KEY
+    await world.run(() => world.expectRestores(point))
+  },
+)
