@@ -1,6 +1,6 @@
 import { type CassioError, packedCellsFault } from '@cassiopeia/protocol'
 import { Chain, checkSegments, forEach, type Point } from './chain'
-import { damaged, isDamage, isUnreadable } from './errors'
+import { damaged, isDamage, isUnreadable, undefinedIfUnreadable } from './errors'
 import { FilesInPlace, type InPlaceCheck, type InPlaceReport } from './files-in-place'
 import { type Manifest, packBytesOf } from './manifest'
 import type { PointName } from './names'
@@ -31,6 +31,8 @@ export interface CheckOptions {
   /** With `readsAll`: checks the files that were left in the cluster's own bucket. */
   readonly inPlace?: InPlaceCheck | undefined
   readonly onRead?: ((bytes: number) => void) | undefined
+  /** With `readsAll`: gets the error of each unreadable data object. A point names only one. */
+  readonly onUnreadable?: ((error: CassioError) => void) | undefined
 }
 
 /**
@@ -41,9 +43,9 @@ export interface CheckOptions {
 export async function* checkPoints(
   repository: Repository,
   line: string,
-  { readsAll = false, inPlace: check, onRead = () => {} }: CheckOptions = {},
+  { readsAll = false, inPlace: check, onRead = () => {}, onUnreadable }: CheckOptions = {},
 ): AsyncGenerator<CheckedPoint, void> {
-  const reader = new PointReader(repository, onRead)
+  const reader = new PointReader(repository, onRead, onUnreadable)
   const lastChain = readsAll ? undefined : (await repository.latestPoint(line))?.chain
   for (const { name } of await repository.chains(line)) {
     const files = new FilesInPlace()
@@ -54,8 +56,9 @@ export async function* checkPoints(
       const manifest = 'manifest' in found ? found.manifest : undefined
       let problem = problems.get(manifest?.parent ?? '')
       try {
+        const own = readsAll ? await reader.read(point, manifest, files) : undefined
         const path = chain.pathTo(point.name)
-        if (readsAll && problem === undefined) await reader.read(path.at(-1)!, files)
+        if (problem === undefined && own !== undefined) throw own
         if (name === lastChain && problem === undefined) await reader.findSegments(path.at(-1)!)
       } catch (error) {
         if (!isUnreadable(error)) throw error
@@ -73,12 +76,14 @@ export async function* checkPoints(
 
 /** Reads all bytes of points, and each segment only once. */
 class PointReader {
-  private readonly intact = new Set<string>()
+  /** The segments that were read, each with its error, if any. */
+  private readonly checked = new Map<string, CassioError | undefined>()
   private segments: Sizes | undefined
 
   constructor(
     private readonly repository: Repository,
     private readonly onRead: (bytes: number) => void,
+    private readonly onUnreadable: CheckOptions['onUnreadable'],
   ) {}
 
   /** Checks that a point's segments exist. Segments are listed once, so newer ones are missed. */
@@ -89,28 +94,55 @@ class PointReader {
     }
   }
 
-  async read({ name, line, manifest }: Point, files: FilesInPlace): Promise<void> {
-    const { repository, intact, onRead } = this
+  /**
+   * Reads all objects of a point, even after one has failed. Returns the first error.
+   * @param known The manifest. `Chain` withholds it if a data object is missing.
+   */
+  async read(
+    { name, line }: PointName,
+    known: Manifest | undefined,
+    files: FilesInPlace,
+  ): Promise<CassioError | undefined> {
+    const { repository, checked, onRead } = this
+    const manifest = known ?? (await repository.manifest(name).catch(undefinedIfUnreadable))
+    if (manifest === undefined) return undefined
+    let first: CassioError | undefined
+    const report = (error: unknown) => {
+      if (!isUnreadable(error)) throw error
+      this.onUnreadable?.(error)
+      first ??= error
+      return error
+    }
     for (const stream of ['records', 'cells'] as const) {
       for (const pack of packReaders(repository, name, stream, manifest.packs[stream])) {
-        for await (const { bytes } of readStream([pack])) {
-          const fault = packedCellsFault(bytes)
-          if (fault !== undefined) throw damaged(pack.name, `has invalid cells: ${fault}`)
-          files.addCells(bytes)
+        try {
+          for await (const { bytes } of readStream([pack])) {
+            const fault = packedCellsFault(bytes)
+            if (fault !== undefined) throw damaged(pack.name, `has invalid cells: ${fault}`)
+            files.addCells(bytes)
+          }
+        } catch (error) {
+          report(error)
         }
         onRead(pack.entry.bytes)
       }
     }
-    async function* unreadSegments() {
+    const segments = async function* () {
       for await (const file of readSavedFiles(repository, name, manifest)) {
         files.addFile(file)
-        yield* segmentsOf(line, file).filter((segment) => !intact.has(segment.name))
+        yield* segmentsOf(line, file)
       }
     }
-    await forEach(unreadSegments(), SEGMENT_READS_MAX, async (segment) => {
-      await repository.readObject(segment)
-      intact.add(segment.name)
-      onRead(segment.bytes)
-    })
+    await forEach(segments(), SEGMENT_READS_MAX, async (segment) => {
+      if (!checked.has(segment.name)) {
+        checked.set(
+          segment.name,
+          await repository.readObject(segment).then(() => undefined, report),
+        )
+        onRead(segment.bytes)
+      }
+      first ??= checked.get(segment.name)
+    }).catch(report)
+    return first
   }
 }

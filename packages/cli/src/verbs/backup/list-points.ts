@@ -7,7 +7,7 @@ import {
   tableNamesOf,
 } from '@cassiopeia/backup'
 import { formatTime } from '@cassiopeia/env'
-import { DEFAULT_KEYSPACE, describeGaps } from '@cassiopeia/protocol'
+import { type CassioError, DEFAULT_KEYSPACE, describeGaps } from '@cassiopeia/protocol'
 import { formatBytes } from '../../output/units'
 import { FileProgress } from '../transfer/progress'
 import type { VerbCall, VerbOutcome } from '../verb'
@@ -28,13 +28,14 @@ export async function listPoints(call: VerbCall): Promise<VerbOutcome> {
     readBytes += bytes
     progress.update(readBytes)
   }
+  const unreadable = new Set<string>()
+  const onUnreadable = ({ message }: CassioError) => unreadable.add(message)
+  const options = { readsAll, inPlace, onRead, onUnreadable }
   const points: CheckedPoint[] = []
   // A "line" is the series of backups of one cluster.
   const lines = await matchingLines(repository, input.text('cluster'))
   for (const line of lines) {
-    for await (const point of checkPoints(repository, line, { readsAll, inPlace, onRead })) {
-      points.push(point)
-    }
+    for await (const point of checkPoints(repository, line, options)) points.push(point)
   }
   const lacksKey = ({ problem }: CheckedPoint) => problem?.code === 'CASSIO_CONFIG'
   if (points.length > 0 && points.every(lacksKey)) throw points[0]!.problem
@@ -57,6 +58,7 @@ export async function listPoints(call: VerbCall): Promise<VerbOutcome> {
         : `${style.dim(`tables from here on: ${listed(tables) || 'none'}`)}\n`
     shownTables = tables
     const { problem } = point
+    if (problem !== undefined) unreadable.delete(problem.message)
     const fault = faultOf(point) ?? gapsIn(point)
     const state = fault ? style.red(fault) : readsAll ? 'intact' : ''
     await print(title + change + tableChange + row([...cellsOf(point), state]), {
@@ -70,6 +72,8 @@ export async function listPoints(call: VerbCall): Promise<VerbOutcome> {
   }
   const all = counted(points.length, 'restore point')
   const remarks = remarksOn(points, lines)
+  // Without remarks, any missing objects were those of points that retention has just deleted.
+  if (remarks.length > 0) remarks.push(...unreadable)
   for (const remark of remarks) note(remark)
   if (remarks.length > 0) return 'missing'
   if (readsAll) note(`read ${all} (${formatBytes(readBytes)}), and found no damage`)

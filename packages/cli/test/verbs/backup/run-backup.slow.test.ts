@@ -1,4 +1,11 @@
-import { mkdtempSync, readdirSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
+import {
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { startCluster } from '@cassiopeia/server'
@@ -78,6 +85,23 @@ test('backups: a pack that is cut off: exit code 1, and its name; the next backu
   })
   expect((await run('backup @plain --unencrypted')).out).toMatch(/why full: the backup is damaged/)
   expect((await run('backup @plain --stop')).out).toMatch(/expects no more backups/)
+})
+
+test('backups --verify: a full backup and its increment have damaged packs: names both', async () => {
+  await run('repair')
+  const packs: string[] = []
+  for (const kind of ['full', 'increment']) {
+    await run(`set key ${kind}`)
+    const saved = JSON.parse((await run('backup @twice --unencrypted --json')).out)
+    expect(saved.kind).toBe(kind)
+    packs.push(`${saved.point}/cells-000000`)
+  }
+  for (const pack of packs) {
+    const path = join(directory, 'twice', pack)
+    writeFileSync(path, readFileSync(path).reverse())
+  }
+  const { code, out, err } = await run('backups @twice --verify')
+  expect([code, packs.filter((pack) => !(out + err).includes(pack))]).toEqual([1, []])
 })
 
 test('backup: the address has lost its points: is refused until --start-over; --keep 6m warns', async () => {
