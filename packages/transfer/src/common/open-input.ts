@@ -3,12 +3,12 @@ import { stat } from 'node:fs/promises'
 import { pipeline, type Readable } from 'node:stream'
 import * as zlib from 'node:zlib'
 import { type CassioError, invalid } from '@cassiopeia/protocol'
+import { isZstd, MAGIC_BYTES, zstdFrames } from './zstd-frames'
 
 /** The size of each read: large enough to be fast, small enough for steady progress. */
 const CHUNK_BYTES = 256 * 1024
 
 const GZIP = Buffer.from([0x1f, 0x8b])
-const ZSTD = Buffer.from([0x28, 0xb5, 0x2f, 0xfd])
 const ZIP = Buffer.from('PK\u0003\u0004', 'latin1')
 /** The magic number of Office files from before 2007. */
 const COMPOUND = Buffer.from([0xd0, 0xcf, 0x11, 0xe0])
@@ -53,7 +53,7 @@ async function decompressed(
   path: string,
 ): Promise<AsyncIterable<Buffer>> {
   let head = Buffer.alloc(0)
-  while (head.length < ZSTD.length) {
+  while (head.length < MAGIC_BYTES) {
     const next = await chunks.next()
     if (next.done) break
     head = Buffer.concat([head, next.value])
@@ -71,8 +71,14 @@ async function decompressed(
     )
   }
   if (begins(GZIP)) return inflated(whole(), zlib.createGunzip({ chunkSize: CHUNK_BYTES }), path)
-  if (begins(ZSTD)) return inflated(whole(), zstdDecompressor(path), path)
-  return whole()
+  if (!isZstd(head)) return whole()
+  const { createZstdDecompress } = zstd
+  if (createZstdDecompress === undefined) throw noZstd(`zstd -dc ${path} | cassio import -`)
+  return (async function* () {
+    for await (const frame of zstdFrames(whole(), (problem) => damaged(path, problem))) {
+      yield* inflated(frame, createZstdDecompress(), path)
+    }
+  })()
 }
 
 async function* inflated(
@@ -86,9 +92,13 @@ async function* inflated(
     yield* inflater as unknown as AsyncIterable<Buffer>
   } catch (error) {
     if (!String((error as NodeJS.ErrnoException).code).startsWith('Z')) throw error
-    const message = `${path} is damaged or cut off: ${(error as Error).message}`
-    throw invalid(message, 'Copy the file again, or use an older backup.')
+    throw damaged(path, (error as Error).message)
   }
+}
+
+function damaged(path: string, problem: string): CassioError {
+  const advice = 'Copy the file again, or use an older backup.'
+  return invalid(`${path} is damaged or cut off: ${problem}`, advice)
 }
 
 interface ZstdModule {
@@ -98,11 +108,6 @@ interface ZstdModule {
 
 /** Node supports zstd from version 22.15. */
 export const zstd = zlib as ZstdModule
-
-function zstdDecompressor(path: string): NodeJS.ReadWriteStream {
-  if (zstd.createZstdDecompress !== undefined) return zstd.createZstdDecompress()
-  throw noZstd(`zstd -dc ${path} | cassio import -`)
-}
 
 export function noZstd(workaround: string): CassioError {
   return invalid(
