@@ -1,3 +1,4 @@
+import { TextDecoder } from 'node:util'
 import { abbreviate, exactNumber, InexactNumberError, invalid } from '@cassiopeia/protocol'
 import { unlessBad } from './bad-lines'
 import { PLAIN_LAYOUT } from './file-layout'
@@ -113,7 +114,12 @@ function makeTokenizer(kind: 'array' | 'object' | 'lines') {
       return exactNumber(text) as number
     }
   }
-  return new ExactTokenizer(kind === 'lines' ? { separator: '' } : {})
+  const tokenizer = new ExactTokenizer(kind === 'lines' ? { separator: '' } : {})
+  // The tokenizer decodes a string in pieces, and its own decoder drops U+FEFF from the start of
+  // each. No option changes that.
+  const { bufferedString } = tokenizer as unknown as { bufferedString: { decoder: TextDecoder } }
+  bufferedString.decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
+  return tokenizer
 }
 
 function locationOf(count: number, key: unknown): () => string {

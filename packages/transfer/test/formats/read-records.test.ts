@@ -340,3 +340,13 @@ describe('transfer: exports', () => {
     ])
   })
 })
+
+test('transfer: JSON has U+FEFF in its strings: it is kept, as it is no byte-order mark', async () => {
+  const file = '\ufeff{"id":"\ufeffa","v":"x\ufeffy"}\n{"id":"a","v":"\\ufeff"}\n'
+  for (const size of [1, 65_536]) {
+    expect(await read(file, { keyColumn: 'id' }, size)).toEqual([
+      ['\ufeffa', { v: 'x\ufeffy' }],
+      ['a', { v: '\ufeff' }],
+    ])
+  }
+})
