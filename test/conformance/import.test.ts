@@ -233,11 +233,19 @@ describe('import: from a running Redis', () => {
     },
   )
 
-  testWith('redis-server')('a replica is cut off from its master: it is not in step', async () => {
+  testWith('redis-server')('a replica is cut off from its master: it says so', async () => {
     const master = await startRedis(cleanup, ['--requirepass', PASSWORD])
     await start(['--replicaof', ...master.split(':')])
     const { stdout } = await importing(`redis://${address}`, '--once', '--json').exited
     expect(stdout).toContain('"state":"behind"')
+    expect(stdout).toContain('"lostMaster":true')
+    const run = (flag: string) => importing(`redis://${address}`, flag).exited
+    for (const flag of ['--once', '--verify']) {
+      const stdout = expect.stringMatching(/lost its master.*promoted\.\n$/)
+      expect(await run(flag)).toMatchObject({ code: 1, stdout })
+    }
+    await redis.ask('REPLICAOF', 'NO', 'ONE')
+    expect(await run('--once')).toMatchObject({ code: 0 })
   })
 
   testWith('redis-server')('a deleted key returns, and Redis is emptied: it stays', async () => {

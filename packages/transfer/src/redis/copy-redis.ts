@@ -81,6 +81,8 @@ export interface RedisCopyTotals {
   copyMs: number
   /** The cluster has all changes up to this time, in milliseconds of `clock`. */
   upToMs: number
+  /** Whether Redis was a replica without its master when it was last read. */
+  isStale: boolean
 }
 
 const FOLLOW_EVERY_MS = 200
@@ -96,6 +98,7 @@ export class RedisCopy {
     complete: false,
     copyMs: 0,
     upToMs: 0,
+    isStale: false,
   }
   /** The keys that were left out of the copy. */
   readonly left = new SkippedKeys()
@@ -113,7 +116,6 @@ export class RedisCopy {
   private needsPass = true
   /** The statistics of SWAPDB, which changes all keys without a report. */
   private swaps: string | undefined
-  /** How long Redis has lacked its master's changes; 0 unless it is a disconnected replica. */
   private staleMs = 0
   /** Whether an earlier pass or run may already have copied the keys that SCAN lists. */
   private mayHaveCopies: boolean
@@ -180,6 +182,7 @@ export class RedisCopy {
       if (!isWhole || !this.reportsChanges) this.needsPass = true
       if (!isWhole) return false
       this.totals.upToMs = fromMs - this.staleMs
+      this.totals.isStale = this.staleMs > 0
       await this.inspect()
       // Redis does not say which database was emptied, so another one may cause endless passes.
       const isRepeatedAgain = this.totals.complete && this.needsPass
@@ -207,21 +210,20 @@ export class RedisCopy {
 
   /** Looks for the two events that make the copy outdated, and that Redis does not report. */
   private async inspect(): Promise<void> {
-    const [replication, commands] = await this.retry(() =>
-      Promise.all([this.source.info('replication'), this.source.info('commandstats')]),
+    const [staleMs, commands] = await this.retry(() =>
+      Promise.all([this.source.staleMs(), this.source.info('commandstats')]),
     )
     const swaps = commands.get('cmdstat_swapdb')
     if (swaps !== this.swaps) this.needsPass = true
     this.swaps = swaps
-    const isStale = replication.get('master_link_status') === 'down'
-    if (isStale && this.staleMs === 0) {
+    if (staleMs > 0 && this.staleMs === 0) {
       this.options.onNote(
         'This Redis is a replica that has lost its master, so it may lack writes. Wait until it reconnects, or import the master.',
       )
     }
-    // Redis rounds the seconds down, and answers -1 if it has never been connected.
-    const seconds = Math.max(0, Number(replication.get('master_link_down_since_seconds') ?? 0))
-    this.staleMs = isStale ? 1_000 * (seconds + 1) : 0
+    this.staleMs = staleMs
+    // Only a later read shows that the cluster has caught up with a reconnected replica.
+    if (staleMs > 0) this.totals.isStale = true
   }
 
   /**
@@ -241,6 +243,7 @@ export class RedisCopy {
     // Deletions may have been left to the pass.
     if (this.needsPass) return false
     if (this.isFinishing || this.streams.size === 0) this.totals.upToMs = fromMs
+    this.totals.isStale = this.staleMs > 0
     const hasStreams = this.streams.size > 0
     onFollowed({ behindMs: clock.nowMs() - fromMs, changes: this.totals.changes, hasStreams })
     return true

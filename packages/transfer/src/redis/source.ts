@@ -93,6 +93,15 @@ export class RedisSource {
     )
   }
 
+  /** How long Redis has lacked its master's changes; 0 unless it is a disconnected replica. */
+  async staleMs(): Promise<number> {
+    const replication = await this.info('replication')
+    if (replication.get('master_link_status') !== 'down') return 0
+    // Redis rounds the seconds down, and answers -1 if it has never been connected.
+    const seconds = Math.max(0, Number(replication.get('master_link_down_since_seconds') ?? 0))
+    return 1_000 * (seconds + 1)
+  }
+
   /**
    * Reads a key with its expiry. Returns undefined if the key does not exist.
    *

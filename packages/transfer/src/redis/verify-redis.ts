@@ -42,6 +42,8 @@ const SAME_EXPIRY_MS = 1_000
 export class RedisVerify {
   /** The number of keys of Redis that were compared. */
   compared = 0
+  /** Whether Redis was a replica without its master when the comparison began or ended. */
+  isStale = false
   /** The keys that were left out of the comparison. */
   readonly left = new SkippedKeys()
   /** The differences found, by the key's name in Redis. */
@@ -63,6 +65,7 @@ export class RedisVerify {
   async run(): Promise<boolean> {
     const { signal, extra } = this.options
     try {
+      await this.inspect()
       await this.compareAll(this.listed())
       if (extra) await this.compareAll(this.others())
       for (
@@ -73,10 +76,15 @@ export class RedisVerify {
         await sleep(COMPARE_AGAIN_MS, undefined, { signal }).catch(() => {})
         await this.compareAll([[...this.differences.keys()].map((id) => Buffer.from(id, 'latin1'))])
       }
+      if (!signal.aborted) await this.inspect()
       return !signal.aborted
     } finally {
       this.source.close()
     }
+  }
+
+  private async inspect(): Promise<void> {
+    this.isStale ||= (await this.retry(() => this.source.staleMs())) > 0
   }
 
   private async compareAll(

@@ -154,11 +154,12 @@ async function copy(call: VerbCall, login: Login, target: CopyTarget): Promise<V
     throw interrupted(call, undefined, done)
   }
   const upTo = new Date(Date.now() - (processClock.nowMs() - totals.upToMs))
-  const { keys, bytes, same, changes } = totals
+  const { keys, bytes, same, changes, isStale } = totals
   await print(
     [
       `${textOf(run.totals)}; the cluster has all that Redis had at ${upTo.toISOString()}`,
       ...left.summary().map(skippedLine),
+      ...(isStale ? [STALE_LINE] : []),
     ].join('\n'),
     {
       imported: keys,
@@ -166,13 +167,17 @@ async function copy(call: VerbCall, login: Login, target: CopyTarget): Promise<V
       same,
       changes,
       upTo: upTo.toISOString(),
+      ...(isStale && { lostMaster: true }),
       leftBehind: left.summary().map(skippedJson),
       elapsedMs: Math.round(meter.elapsedMs),
     },
   )
-  return left.isEmpty ? 'found' : 'missing'
+  return left.isEmpty && !isStale ? 'found' : 'missing'
 }
 
+const STALE_LINE =
+  'This Redis is a replica that has lost its master, so the cluster may lack writes. Repeat the command with the master, ' +
+  'or after the replica has reconnected or been promoted.'
 const FOLLOWING_NOTE =
   'Now copying changes. To switch to Cassiopeia, stop writing to Redis, wait until this is in step, then press Ctrl-C.'
 const COMPARING_NOTE =
@@ -216,7 +221,7 @@ async function verify(call: VerbCall, login: Login, target: CopyTarget): Promise
     onProgress: (progress) => meter.update(progress),
   })
   if (!(await run.run())) throw interrupted(call, undefined)
-  const { differences, compared, left } = run
+  const { differences, compared, left, isStale } = run
   for (const [id, kind] of differences) {
     const key = textOrBytes(Buffer.from(id, 'latin1'))
     await print(`${kind.padEnd('missing'.length)}  ${renderValue(key)}`, { kind, key: toJson(key) })
@@ -224,15 +229,20 @@ async function verify(call: VerbCall, login: Login, target: CopyTarget): Promise
   const { size } = differences
   const verdict = size === 0 ? 'all equal' : `${size.toLocaleString('en')} differ`
   await print(
-    [`compared ${renderKeys(compared)}: ${verdict}`, ...left.summary().map(skippedLine)].join('\n'),
+    [
+      `compared ${renderKeys(compared)}: ${verdict}`,
+      ...left.summary().map(skippedLine),
+      ...(isStale ? [STALE_LINE] : []),
+    ].join('\n'),
     {
       compared,
       different: size,
+      ...(isStale && { lostMaster: true }),
       leftBehind: left.summary().map(skippedJson),
       elapsedMs: Math.round(meter.elapsedMs),
     },
   )
-  return size === 0 && left.isEmpty ? 'found' : 'missing'
+  return size === 0 && left.isEmpty && !isStale ? 'found' : 'missing'
 }
 
 const REASON_TEXTS = Object.freeze({
