@@ -8,7 +8,7 @@ const DAMAGE_ADVICE =
 export class DamagedObject extends CassioError {
   constructor(
     readonly object: string,
-    fault: string,
+    readonly fault: string,
   ) {
     super('CASSIO_CORRUPT', `the backup is damaged: ${object} ${fault}`, { advice: DAMAGE_ADVICE })
   }
@@ -21,6 +21,11 @@ export function damaged(name: string, fault: string): CassioError {
 
 export function isDamage(error: unknown): error is CassioError {
   return error instanceof CassioError && error.code === 'CASSIO_CORRUPT'
+}
+
+/** Whether the bucket has denied a request. The denial may concern one object, or all. */
+export function isRefusal(error: unknown): error is CassioError {
+  return error instanceof CassioError && error.code === 'CASSIO_BUCKET_REFUSED'
 }
 
 /** Whether a disk has opened a file, but cannot read it. A lost volume fails to open it too. */

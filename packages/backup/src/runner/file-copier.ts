@@ -1,7 +1,7 @@
 import { ConcurrencyLimit } from '@cassiopeia/env'
 import { isDamagedFile } from '@cassiopeia/files'
 import { CassioError } from '@cassiopeia/protocol'
-import { isUnreadable } from '../repository/errors'
+import { isRefusal, isUnreadable } from '../repository/errors'
 import { COPY_ID_BYTES, parseSegmentName } from '../repository/names'
 import type { Repository, Sizes } from '../repository/repository'
 import {
@@ -84,8 +84,7 @@ export class FileCopier {
       } catch (error) {
         // The copy may be archived, or encrypted with a retired key, so a refusal only skips it. If
         // the bucket refuses every request, writing the new copy fails and says why.
-        const isRefused = error instanceof CassioError && error.code === 'CASSIO_BUCKET_REFUSED'
-        if (!isRefused && !isUnreadable(error)) throw error
+        if (!isRefusal(error) && !isUnreadable(error)) throw error
       }
     }
     return undefined

@@ -1,7 +1,7 @@
 import { formatTime } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
-import { addFiles, Chain, filesOf, type Point } from '../repository/chain'
-import { isOutOfReach, isUnreadable } from '../repository/errors'
+import { addFiles, Chain, checkSegments, filesOf, type Point } from '../repository/chain'
+import { isOutOfReach, isRefusal, isUnreadable } from '../repository/errors'
 import type { PointName } from '../repository/names'
 import type { Repository } from '../repository/repository'
 import type { SavedFile } from '../repository/saved-files'
@@ -56,14 +56,15 @@ export class LatestChain {
       const base = { chainNumber, latestAtMs: latest.takenAtMs }
       try {
         const path = chain.pathTo(latest.name)
+        await this.checkFiles(repository, line, path)
         return {
           ...(forcedFull ?? { ...base, path: whyNewChain(path, options) ?? path }),
           intactFull: path[0],
         }
       } catch (error) {
-        if (forcedFull !== undefined && isUnreadable(error)) return forcedFull
-        if (!isOutOfReach(error)) throw error
-        return { ...base, path: error.message }
+        const isLost = forcedFull === undefined ? isOutOfReach : isUnreadable
+        if (!isLost(error) && !isRefusal(error)) throw error
+        return forcedFull ?? { ...base, path: error.message }
       }
     }
     return forcedFull ?? { chainNumber, path: 'it is the first of this cluster at this address' }
@@ -77,6 +78,14 @@ export class LatestChain {
     if (knownAt >= 0) addFiles(all, [...later.values()])
     this.files = path.length === 0 ? undefined : { upTo: path.at(-1)!.name, all }
     return all
+  }
+
+  /** An increment does not copy the files of its chain again, so their copies must still exist. */
+  private async checkFiles(repository: Repository, line: string, path: readonly Point[]) {
+    const files = await this.filesOf(repository, path)
+    if (files.size === 0) return
+    const sizes = await repository.listSegments(line)
+    for (const file of files.values()) checkSegments(line, file, sizes)
   }
 }
 
