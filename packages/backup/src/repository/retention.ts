@@ -1,10 +1,11 @@
 import { CassioError, invariant } from '@cassiopeia/protocol'
 import { Chain, forEach, type Point } from './chain'
-import { isUnreadable, undefinedIfUnreadable } from './errors'
+import { isRefusal, isUnreadable, undefinedIfUnreadable } from './errors'
 import { manifestName, type PointName, uploadsFolder } from './names'
 import { isMarkValid } from './reader-mark'
 import { type ChainListing, REQUESTS_MAX, type Repository, type Sizes } from './repository'
 import { readSavedFiles, segmentsOf } from './saved-files'
+import { isIntact } from './verify'
 
 /**
  * Deletes expired backups. A *point* is one backup, and a *chain* is a full backup with its
@@ -18,7 +19,7 @@ import { readSavedFiles, segmentsOf } from './saved-files'
  * 1. A chain expires when the next chain is at least `keepMs` old. So a point remains for each time
  *    within `keepMs`, even after weeks without backups. Manifests are deleted first, newest first,
  *    so the remaining points are complete wherever the deletion stops. A chain stays while a
- *    restore has marked it (`reader-mark`), or while it has the last copy of a keyspace.
+ *    restore has marked it (`reader-mark`), or while it has a keyspace's last intact copy.
  * 2. An unfinished point is deleted once its runner has been without the lock for an hour.
  * 3. Segments are deleted if no remaining point names them.
  *
@@ -137,7 +138,7 @@ export async function applyRetention(
     try {
       await repository.delete(name)
     } catch (error) {
-      if (!(error instanceof CassioError) || error.code !== 'CASSIO_BUCKET_REFUSED') throw error
+      if (!isRefusal(error)) throw error
       deleted.problem ??= error
       return false
     }
@@ -188,9 +189,10 @@ export async function applyRetention(
 }
 
 /**
- * Finds the expired chains that may hold the last copy of a keyspace. That is the case if the
- * oldest readable full backup that stays could not save the keyspace, and no later expired chain
- * has it. A chain that cannot be read, as after a change of the key, may have any keyspace.
+ * Finds the chains that may hold the last copy of a keyspace. That is the case if a full
+ * backup could not save the keyspace, and no chain in between has an intact copy. Two full backups
+ * matter: the newest one, and the oldest readable one that stays. A chain that cannot be read, as
+ * after a change of the key, may have any keyspace.
  */
 async function withLastCopies(
   repository: Repository,
@@ -198,22 +200,37 @@ async function withLastCopies(
   { expired }: RetentionPlan,
 ): Promise<ChainListing[]> {
   if (expired.length === 0) return []
-  const later = chains.slice(chains.indexOf(expired.at(-1)!) + 1)
-  let successor: Point | undefined
-  for (const listing of later.filter(({ points }) => points.length > 0)) {
-    successor ??= (await readablePoints(repository, listing)).find(({ number }) => number === 0)
-  }
-  const wanted = new Set(successor?.manifest.lacking?.map(({ id }) => id))
-  const spared: ChainListing[] = []
-  for (const listing of [...expired].reverse()) {
-    if (wanted.size === 0) break
-    const before = wanted.size
-    const points = await readablePoints(repository, listing)
-    for (const { manifest } of points) {
-      for (const { id } of manifest.keyspaces ?? []) wanted.delete(id)
+  const complete = chains.filter(({ points }) => points.length > 0)
+  const later = complete.slice(complete.indexOf(expired.at(-1)!) + 1)
+  const wanted = new Set<number>()
+  const wantLacking = async (listings: readonly ChainListing[]) => {
+    for (const listing of listings) {
+      const full = (await readablePoints(repository, listing)).find(({ number }) => number === 0)
+      for (const { id } of full?.manifest.lacking ?? []) wanted.add(id)
+      if (full !== undefined) return
     }
-    if (wanted.size < before || points.length < listing.points.length) spared.push(listing)
   }
+  const spared: ChainListing[] = []
+  const findCopies = async (listings: readonly ChainListing[]) => {
+    for (const listing of listings) {
+      if (wanted.size === 0) return
+      const points = await readablePoints(repository, listing)
+      let mayHaveCopy = points.length < listing.points.length
+      const unseen = new Set(wanted)
+      for (const point of points) {
+        const found = (point.manifest.keyspaces ?? []).filter(({ id }) => unseen.delete(id))
+        if (found.length === 0) continue
+        mayHaveCopy = true
+        if (await isIntact(repository, point)) for (const { id } of found) wanted.delete(id)
+      }
+      if (mayHaveCopy) spared.push(listing)
+    }
+  }
+  const newestFirst = [...later].reverse()
+  await wantLacking(newestFirst)
+  await findCopies(newestFirst)
+  await wantLacking(later)
+  await findCopies([...expired].reverse())
   return spared
 }
 

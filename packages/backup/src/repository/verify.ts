@@ -74,6 +74,19 @@ export async function* checkPoints(
   }
 }
 
+/** Reads every byte that a restore of the point needs. @throws CassioError the bucket's errors. */
+export async function isIntact(repository: Repository, { name, chain }: Point): Promise<boolean> {
+  const reader = new PointReader(repository, () => {}, undefined)
+  try {
+    for (const each of (await Chain.load(repository, chain)).pathTo(name)) {
+      if (await reader.read(each, each.manifest, new FilesInPlace())) return false
+    }
+    return true
+  } catch (error) {
+    return undefinedIfUnreadable(error) ?? false
+  }
+}
+
 /** Reads all bytes of points, and each segment only once. */
 class PointReader {
   /** The segments that were read, each with its error, if any. */
