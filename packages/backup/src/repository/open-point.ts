@@ -19,18 +19,27 @@ import type { SavedPoint } from './saved-point'
  * size. An object's bytes are checked when it is read.
  *
  * @param scratch Holds merged increments if there are many.
+ * @param options With `skipsLostFiles`, a file whose copy is missing counts as not saved.
  * @throws CassioError CASSIO_CORRUPT; CASSIO_CONFIG for a wrong key; the bucket's errors.
  */
 export async function openPoint(
   repository: Repository,
   { name, chain, line }: PointName,
   scratch: Scratch,
+  { skipsLostFiles = false }: { readonly skipsLostFiles?: boolean } = {},
 ): Promise<SavedPoint> {
   const path = (await Chain.load(repository, chain)).pathTo(name)
   const files = await filesOf(repository, path)
   if (files.size > 0) {
     const sizes = await repository.listSegments(line)
-    for (const file of files.values()) checkSegments(line, file, sizes)
+    for (const file of files.values()) {
+      try {
+        checkSegments(line, file, sizes)
+      } catch (damage) {
+        if (!skipsLostFiles) throw damage
+        files.delete(file.upload)
+      }
+    }
   }
   const manifests = path.map(({ manifest }) => manifest)
   const last = manifests.at(-1)!

@@ -21,7 +21,7 @@ export interface SavedPoint extends CellSource, Moment, Pick<Manifest, 'clockAhe
   readonly valueBytesMax: number
   /**
    * Whether `chunksOf` has this large file. If not, the file was either left in the cluster's own
-   * bucket (`isInPlace`) or damaged in the cluster.
+   * bucket (`isInPlace`) or damaged, in the cluster or in the repository.
    */
   hasFile(upload: Buffer): boolean
   /** Whether `isInPlace` holds for any file of the merged backups. */

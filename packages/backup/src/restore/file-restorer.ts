@@ -16,6 +16,7 @@ import {
 } from '@cassiopeia/files'
 import { type CassioError, sha256Hex } from '@cassiopeia/protocol'
 import type { SavedFile } from '../contents/contents'
+import { DamagedObject } from '../repository/errors'
 import type { SavedPoint } from '../repository/saved-point'
 import type { Change, Mode } from './changes'
 import type { Target } from './target'
@@ -94,7 +95,13 @@ export class FileRestorer {
     }
     if (!isSaved) return point.isInPlace(record.upload) ? this.link(saved) : 'gone'
     if (mode.isDry && !isInline) this.onBytes(record.size)
-    if (!mode.isDry) await this.upload(saved, found !== undefined)
+    try {
+      if (!mode.isDry) await this.upload(saved, found !== undefined)
+    } catch (error) {
+      // The copy existed when the point was opened. If it is missing now, so may be its volume.
+      if (error instanceof DamagedObject && error.fault !== 'is missing') return 'gone'
+      throw error
+    }
     return found === undefined ? 'added' : 'changed'
   }
 

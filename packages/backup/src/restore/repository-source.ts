@@ -10,7 +10,7 @@ import {
   runnerTimeOf,
 } from '../repository/earlier-point'
 import { DamagedObject, isDamage, undefinedIfUnreadable } from '../repository/errors'
-import { type PointName, parseLineName } from '../repository/names'
+import { type PointName, parseLineName, parseSegmentName } from '../repository/names'
 import { openPoint } from '../repository/open-point'
 import { ReaderMark } from '../repository/reader-mark'
 import type { Repository } from '../repository/repository'
@@ -63,15 +63,19 @@ export class RepositorySource implements RestoreSource {
 
   async open(name: string | undefined, target?: TargetFacts): Promise<SavedPoint> {
     const { repository } = this
-    const { scratch } = this.options
+    const { scratch, atMs } = this.options
     this.isContinued = name !== undefined
-    if (name !== undefined) return this.openMarked(await choosePoint(repository, { name }))
+    if (name !== undefined) return this.openMarked(await choosePoint(repository, { name }), true)
     const wanted = await this.findPoint(await this.findLine(target))
     try {
       return await this.openMarked(wanted)
     } catch (damage) {
       if (!isDamage(damage)) throw damage
+      // All points may share the copy of a file, whose loss must not cost the other data.
+      const isFileLost = damage instanceof DamagedObject && parseSegmentName(damage.object)
+      if (isFileLost && atMs === wanted.takenAtMs) return this.openMarked(wanted, true)
       const proposed = await lastIntactPoint(repository, wanted, scratch)
+      if (proposed === undefined && isFileLost) return this.openMarked(wanted, true)
       if (proposed === undefined) throw damage
       this.proposals.push({ about: 'point', damaged: wanted, damage, proposed })
       return this.openMarked(proposed)
@@ -112,13 +116,13 @@ export class RepositorySource implements RestoreSource {
   }
 
   /** Marks the point before opening it, so that retention cannot delete an open point. */
-  private async openMarked(name: PointName): Promise<SavedPoint> {
+  private async openMarked(name: PointName, skipsLostFiles = false): Promise<SavedPoint> {
     const { repository } = this
     const { ports, scratch, isReadOnly } = this.options
     await this.close()
     if (!isReadOnly)
       this.mark = await ReaderMark.set(repository.until(undefined), name.chain, ports)
-    const point = await openPoint(repository, name, scratch)
+    const point = await openPoint(repository, name, scratch, { skipsLostFiles })
     this.opened = { name, point }
     return point
   }

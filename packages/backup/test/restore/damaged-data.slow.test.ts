@@ -105,3 +105,40 @@ test('restore: a collection has lost elements in two datacenters: it is mended',
   await site.restore()
   expect(await site.contents()).toEqual(expected)
 })
+
+test.each(['missing', 'changed'])(
+  'restore: the copy of a file that all points share is %s: the rest returns',
+  async (fault) => {
+    await using site = await Site.start(4, { node: { valueBytesMax: 4_096 } })
+    const { client, bucket } = site
+    await site.run(client.files.put(Buffer.alloc(10_000, 'lost ')))
+    await site.backUp()
+    const copy = [...bucket.objects.keys()].find((name) => name.includes('uploads/'))!
+    await site.run(client.set('key', 'value'))
+    await site.run(client.files.put(Buffer.alloc(10_000, 'intact ')))
+    await site.backUp()
+    if (fault === 'missing') bucket.objects.delete(copy)
+    else bucket.objects.get(copy)![9]! ^= 1
+    await using fresh = await Site.start(5, {}, site)
+    const { changes } = await fresh.restore()
+    expect(changes).toMatchObject({
+      keys: { added: 1 },
+      files: { added: 1 },
+      leftOut: { files: 1 },
+    })
+    const expected = await site.contents()
+    await site.restore()
+    expect(await site.contents()).toEqual(expected)
+  },
+)
+
+test('restore: the copy of a file is missing: proposes an earlier point, unless --at is exact', async () => {
+  await using site = await Site.start(6, { node: { valueBytesMax: 4_096 } })
+  const { client, bucket } = site
+  const earlier = (await site.backUp()).point
+  await site.run(client.files.put(Buffer.alloc(10_000, 'lost ')))
+  const { name, takenAtMs } = (await site.backUp()).point
+  bucket.objects.delete([...bucket.objects.keys()].find((each) => each.includes('uploads/'))!)
+  expect((await site.restore({ atMs: takenAtMs })).point.name).toBe(name)
+  expect((await site.restore()).point.name).toBe(earlier.name)
+})

@@ -170,6 +170,9 @@ function detailsOf(proposal: Proposal, ownId: string | undefined): string[] {
   if (proposal.about === 'point') {
     return [
       `proposed: the last restore point that has all its objects, ${atOption(proposal.proposed)}`,
+      ...(proposal.damage.message.includes('/uploads/')
+        ? [`or leave out the damaged files: ${atOption(proposal.damaged)}`]
+        : []),
     ]
   }
   if (proposal.about === 'lacking') {
