@@ -7,8 +7,8 @@ const RETRY_MS_MIN = 5_000
 const RETRY_MS_MAX = 600_000
 /** A backup is skipped if another process took one less than this share of the interval ago. */
 const RECENT_SHARE = 0.9
-/** Long pauses are split into steps of this length, as a timer can wait at most 24 days. */
-const PAUSE_MS_MAX = 86_400_000
+/** Timers stand still while the machine sleeps, so a pause looks at the wall clock this often. */
+const PAUSE_MS_MAX = 60_000
 
 export interface Schedule {
   readonly everyMs: number
@@ -69,7 +69,8 @@ export async function runSchedule(
       schedule.onFailure(error, nextInMs)
       await runner.announce()
     }
-    while (!signal.aborted && clock.monotonicMs() < dueMs) {
+    const dueWallMs = clock.wallMs() + dueMs - clock.monotonicMs()
+    while (!signal.aborted && clock.monotonicMs() < dueMs && clock.wallMs() < dueWallMs) {
       await pause(timers, Math.min(PAUSE_MS_MAX, Math.ceil(dueMs - clock.monotonicMs())), signal)
     }
   }

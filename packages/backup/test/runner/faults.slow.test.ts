@@ -154,3 +154,21 @@ test('schedule: refused credentials: end it at the start, but not after it has w
   expect(new Set(log)).toEqual(new Set(['saved', 'CASSIO_BUCKET_REFUSED']))
   await expect(schedules(world, 1, 3)).rejects.toMatchObject({ code: 'CASSIO_BUCKET_REFUSED' })
 })
+
+test('schedule: the machine sleeps past the next backup: takes it soon after waking', async () => {
+  const world = new World()
+  const { simulation, cluster } = world
+  const { runner, ports, process } = world.start()
+  const [stop, ignore] = [new AbortController(), () => {}]
+  const events = { onSaved: ignore, onSkipped: ignore, onFailure: ignore }
+  await world.run(async () => {
+    void runSchedule(runner, ports, { everyMs: 12 * HOUR_MS, signal: stop.signal, ...events })
+    await simulation.sleep(HOUR_MS)
+    process.suspend('wall')
+    await simulation.sleep(30 * HOUR_MS)
+    process.wake()
+    await simulation.sleep(HOUR_MS / 10)
+    stop.abort()
+  })
+  expect(cluster.snapshots.size).toBe(2)
+})
