@@ -6,7 +6,7 @@ import type { VerbCall } from '../verb'
 import { lineToJson, renderLines } from './render-plan'
 
 const TIME =
-  /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(?::(\d\d)(?:\.(\d{1,3}))?)? ?(Z|UTC|[+-]\d\d:?\d\d)$/i
+  /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(?::(\d\d)(?:[.,](\d{1,3})\d*)?)? ?(?:Z|UTC|([+-]\d\d)(?::?(\d\d))?)$/i
 
 /**
  * Parses `--at`: a duration before now, or a time with its zone. `cassio backups` shows times in
@@ -15,8 +15,9 @@ const TIME =
  */
 export function parseMoment(text: string, nowMs: number): number {
   if (/^[\d.]+[a-z]/.test(text)) return nowMs - parseDuration(text)
-  const [, date, time, seconds = '00', fraction = '999', zone = ''] = TIME.exec(text) ?? []
-  const offset = /^[+-]/.test(zone) ? `${zone.slice(0, 3)}:${zone.slice(-2)}` : 'Z'
+  const [, date, time, seconds = '00', fraction = '999', hours = '+00', minutes = '00'] =
+    TIME.exec(text) ?? []
+  const offset = `${hours}:${minutes}`
   const ms = Date.parse(`${date}T${time}:${seconds}.${fraction.padEnd(3, '0')}${offset}`)
   // Check the date too, because `Date.parse` turns February 31 into a day in March.
   if (Number.isFinite(ms) && new Date(`${date}T00:00Z`).toISOString().startsWith(date!)) return ms
