@@ -1,6 +1,6 @@
 /** Turns a connection string, or the command's environment variables, into a client's options. */
 
-import { readSettingFile } from '@cassiopeia/env'
+import { settingFileReader } from '@cassiopeia/env'
 import {
   CassioError,
   type ConsistencyLevel,
@@ -86,26 +86,32 @@ function loginOf(variables: Variables, ofUrl: Variables, given: ClientOptions): 
     if (typeof given.password === 'function') return { user: ROOT_USER }
     return { secret: given.password, password: undefined }
   }
-  const password = CASSIO_PASSWORD_FILE
-    ? rereading(() => readText(CASSIO_PASSWORD_FILE, 'the password file'))
+  const readPassword = readerOf(CASSIO_PASSWORD_FILE, 'the password file')
+  const readToken = readerOf(CASSIO_TOKEN_FILE, 'the token file')
+  const password = readPassword
+    ? rereading(() => textOf(readPassword()))
     : variables.CASSIO_PASSWORD
-  const token = CASSIO_TOKEN_FILE
-    ? rereading(() => readText(CASSIO_TOKEN_FILE, 'the token file').trim())
+  const token = readToken
+    ? rereading(() => textOf(readToken()).trim())
     : variables.CASSIO_TOKEN?.trim()
   if ((user ?? password ?? token) !== undefined) return { user, password, token }
-  const path = variables.CASSIO_SECRET_FILE
-  return { secret: path ? readText(path, 'the secret file') : variables.CASSIO_SECRET }
+  const readSecret = readerOf(variables.CASSIO_SECRET_FILE, 'the secret file')
+  return { secret: readSecret ? textOf(readSecret()) : variables.CASSIO_SECRET }
 }
 
 function tlsOf(variables: Variables): ClientOptions['tls'] {
   const { CASSIO_TLS_CA: ca, CASSIO_TLS_CERT: cert, CASSIO_TLS_KEY: key } = variables
   const servername = variables.CASSIO_TLS_SERVERNAME
   if ((ca ?? cert ?? key ?? servername) === undefined) return undefined
+  // A CA file that has been removed must not hold up the renewal of a token or password.
+  const readCa = readerOf(ca, 'the CA file', { keepsLast: true })
+  const readCert = readerOf(cert, 'the certificate file')
+  const readKey = readerOf(key, 'the key file')
   // Latin-1 keeps the bytes, so that the PEM reader can recognise other formats.
   const read = () => ({
-    ca: ca && readBytes(ca, 'the CA file').toString('latin1'),
-    cert: cert && readBytes(cert, 'the certificate file').toString('latin1'),
-    key: key && readBytes(key, 'the key file').toString('latin1'),
+    ca: readCa?.().toString('latin1'),
+    cert: readCert?.().toString('latin1'),
+    key: readKey?.().toString('latin1'),
     servername,
   })
   return (ca ?? cert) ? rereading(read) : read()
@@ -117,19 +123,31 @@ function rereading<Value>(read: () => Value): () => Value {
   return () => first.pop() ?? read()
 }
 
-/** Reads a file without its byte-order mark and last line end. */
-function readText(path: string, what: string): string {
-  const bytes = new ToUtf8().push(readBytes(path, what), true)
-  return bytes.toString().replace(/\r?\n$/, '')
+/** Returns a file's text without its byte-order mark and last line end. */
+function textOf(bytes: Buffer): string {
+  const text = new ToUtf8().push(bytes, true).toString()
+  return text.replace(/\r?\n$/, '')
 }
 
-function readBytes(path: string, what: string): Buffer {
+/** With `keepsLast`, a failed read returns the bytes of the last read that succeeded. */
+function readerOf(
+  path: string | undefined,
+  what: string,
+  { keepsLast = false } = {},
+): (() => Buffer) | undefined {
+  if (!path) return undefined
   // The next message would quote the private key.
   if (path.includes('-----BEGIN')) throw configError(`${what} must be a path, not PEM`)
-  try {
-    return readSettingFile(path)
-  } catch (error) {
-    throw configError(`${what} cannot be read: ${(error as Error).message}`)
+  const read = settingFileReader(path)
+  let last: Buffer | undefined
+  return () => {
+    try {
+      last = read()
+      return last
+    } catch (error) {
+      if (keepsLast && last !== undefined) return last
+      throw configError(`${what} cannot be read: ${(error as Error).message}`)
+    }
   }
 }
 

@@ -1,4 +1,4 @@
-import { spawn } from 'node:child_process'
+import { execFileSync, spawn } from 'node:child_process'
 import { X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -137,6 +137,31 @@ test('url: the CA file is replaced: the client reads it again', async () => {
   await client.disconnect()
 })
 
+/** The first login fails, so the client reads its files again for the second. */
+async function connectTwice(ca: string, between: () => void = () => {}): Promise<void> {
+  let password = 'an outdated password'
+  const options = { password: () => password, connectTimeoutMs: 60_000 }
+  const client = new CassioClient(`cassio://ann@${host}?ca=${ca}`, options)
+  between()
+  await expect(client.connect()).rejects.toThrow('password is wrong')
+  password = PASSWORD
+  await client.connect()
+  await client.disconnect()
+}
+
+test('url: the CA file is removed: a new password still logs in', async () => {
+  const path = join(folder, 'temporary.crt')
+  writeFileSync(path, await cluster.ca())
+  await connectTwice(path, () => rmSync(path))
+}, 120_000)
+
+test('url: a relative path, and the program changes its directory: the file stays', async () => {
+  const [start, other] = [process.cwd(), mkdtempSync(join(folder, 'other-'))]
+  writeFileSync(join(other, 'ca.crt'), createAuthority({ days: 1 }).cert)
+  process.chdir(folder)
+  await connectTwice('ca.crt', () => process.chdir(other)).finally(() => process.chdir(start))
+}, 120_000)
+
 test('url: the CA file is DER: the error says how to convert it', async () => {
   const path = join(folder, 'ca.der')
   writeFileSync(path, new X509Certificate(await cluster.ca()).raw)
@@ -144,6 +169,19 @@ test('url: the CA file is DER: the error says how to convert it', async () => {
 })
 
 const onLinux = process.platform === 'linux' ? test : test.skip
+
+onLinux(
+  'url: the CA file is a pipe: it is read once',
+  async () => {
+    const path = join(folder, 'pipe')
+    execFileSync('mkfifo', [path])
+    // The later writes are empty, so that a second read fails the test and does not block it.
+    const script = 'cat "$0" > "$1"; read _; while :; do : > "$1"; done'
+    const writer = spawn('sh', ['-c', script, caFile, path])
+    await connectTwice(path, () => writer.stdin.end()).finally(() => writer.kill())
+  },
+  120_000,
+)
 
 onLinux(
   'url: in --contact: the process list does not show the password',
