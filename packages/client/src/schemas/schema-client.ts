@@ -6,7 +6,7 @@
  * later call overtakes it, not even one through the parent client.
  */
 
-import { type CassioError, KeyMap } from '@cassiopeia/protocol'
+import { asUnknown, type CassioError, KeyMap } from '@cassiopeia/protocol'
 import {
   type CallOptions,
   checkNames,
@@ -107,7 +107,13 @@ export class SchemaClient {
     const checkedChange = (stored: unknown) =>
       andThen(counted(this.checker.read(key, stored)), (value) => andThen(change(value), write))
     const terms = withHidden(options, 'isChecking', () => checks > 0)
-    return this.checker.read(key, await this.plain.update(key, checkedChange, terms))
+    const stored = await this.plain.update(key, checkedChange, terms)
+    try {
+      return await this.checker.read(key, stored)
+    } catch (error) {
+      // The value is stored, so the caller must not take the update for refused.
+      throw asUnknown(error)
+    }
   }
 
   transaction<Result>(

@@ -79,14 +79,15 @@ export class ValueChecker {
    * @throws CassioError CASSIO_INVALID, also if no read could accept the value.
    */
   write(key: Key, value: unknown): Soon<unknown> {
-    // The caller may change its value during an async check, so an exact copy replaces the value.
+    // A transform may change its input in place, so `given` is a copy that the schema never sees.
     const copy = attempt(
       () => asStored(value),
       () => undefined,
     )
-    const isExact = isDeepStrictEqual(copy, value)
-    const given = isExact ? copy : value
-    return andThen(this.parse(key, given, 'the new value'), (output) => {
+    const given = copy ?? value
+    const isExact = copy !== undefined && isDeepStrictEqual(copy, value)
+    // The caller may change its value during an async check, so an exact copy replaces the value.
+    return andThen(this.parse(key, isExact ? asStored(copy) : value, 'the new value'), (output) => {
       if (isExact && isDeepStrictEqual(output, given)) return given
       const choose = (choice: unknown, otherwise: () => Soon<unknown>) =>
         andThen(this.readsAs(choice, output), (fits) => (fits ? choice : otherwise()))
@@ -102,8 +103,13 @@ export class ValueChecker {
   /** Whether a read would return `output` if `value` were stored. */
   private readsAs(value: unknown, output: unknown): Soon<boolean> {
     const compare = (again: SchemaResult<unknown>) =>
-      !again.issues && isDeepStrictEqual(asStored(again.value), asStored(output))
-    // A transform may throw at its own output, or return what cannot be stored.
+      !again.issues &&
+      attempt(
+        () => isDeepStrictEqual(asStored(again.value), asStored(output)),
+        // A transform may return what cannot be stored, such as a RegExp.
+        () => isDeepStrictEqual(again.value, output),
+      )
+    // A transform may throw at its own output.
     return attempt(
       () => andThen(this.schema['~standard'].validate(asStored(value)), compare),
       () => false,
@@ -157,6 +163,14 @@ function withGivenValues(output: unknown, given: unknown, keepsAll = false): unk
   if (given === undefined) return output
   if (Array.isArray(output) && Array.isArray(given)) {
     return given.map((item, i) => withGivenValues(output[i], item, keepsAll))
+  }
+  if (output instanceof Map && given instanceof Map) {
+    return new Map(
+      Array.from(given, ([name, item]) => [
+        name,
+        withGivenValues(output.get(name), item, keepsAll),
+      ]),
+    )
   }
   const isRecord = (value: unknown): value is Record<string, unknown> =>
     Object.prototype.toString.call(value) === '[object Object]'

@@ -242,6 +242,40 @@ describe.each([false, true])('schemas: async %s', (isAsync) => {
       expect(await posts.get('k')).toEqual({ id: 1, title: 'a' })
     }))
 
+  test('a generated default in a Map, beside what cannot be stored: all reads return the same', () =>
+    cluster.run(async () => {
+      let ids = 0
+      type Rule = { id?: number; text: string }
+      const ruleOf = ({ id = ++ids, text }: Rule) => ({ id, text: new RegExp(text) })
+      const parse = (all: Map<string, Rule>) => new Map([...all].map(([k, v]) => [k, ruleOf(v)]))
+      const rules = client.withPrefix('n:', parsing(parse, isAsync))
+      await rules.set('k', new Map([['a', { text: 'a+' }]]))
+      expect(await rules.get('k')).toEqual(new Map([['a', { id: 1, text: /a+/ }]]))
+    }))
+
+  test('a transform changes its input in place: it applies once', () =>
+    cluster.run(async () => {
+      const parse = (count: Count) => Object.assign(count, { n: count.n * 100 })
+      const cents = client.withPrefix('o:', parsing(parse, isAsync))
+      class Price {
+        n = 2
+      }
+      await cents.setMany(Object.entries({ a: { n: 2 }, b: new Price() }))
+      expect(await cents.getMany(['a', 'b'])).toEqual([{ n: 200 }, { n: 200 }])
+      const add = () => cents.update('a', (count) => ({ n: (count as Count).n / 100 + 1 }))
+      expect(await Promise.all([add(), add()])).toEqual([{ n: 300 }, { n: 400 }])
+      expect(await client.get('o:a')).toEqual({ n: 4 })
+    }))
+
+  test('a check fails after an update is stored: the error does not deny the write', () =>
+    cluster.run(async () => {
+      let checks = 0
+      const parse = (value: unknown) => (++checks === 1 ? value : undefined)
+      const update = client.withPrefix(`p${isAsync}:`, parsing(parse, isAsync)).update('k', () => 1)
+      await expect(update).rejects.toMatchObject({ code: 'CASSIO_INVALID', applied: 'unknown' })
+      expect(await client.get(`p${isAsync}:k`)).toBe(1)
+    }))
+
   test('an instance of a class: what is written can be read', () =>
     cluster.run(async () => {
       class Money {
