@@ -125,6 +125,8 @@ export class ClientSession implements LinkOwner, Requester {
   private readonly requests = new Map<number, number>()
   private calls = 0
   private watchCalls = 0
+  /** The changes of users in flight that began before the login ended. */
+  private accessEdits = 0
   private hasWatched = false
   /** Charges the decoded parameters of the calls in flight to the memory budget. */
   private readonly account: ClientAccount
@@ -177,9 +179,7 @@ export class ClientSession implements LinkOwner, Requester {
     this.slot.assign(login)
     link.shareBudgets(node.transport.outputBudget, node.budgets.input)
     this.account = new ClientAccount(node.budgets.calls)
-    this.unfollow = login.follow(() => {
-      if (login.ended !== undefined) link.reject(login.ended)
-    })
+    this.unfollow = login.follow(() => this.closeIfLoggedOut())
   }
 
   onMessage(type: number, buffer: Buffer, from: number, to: number): void {
@@ -576,6 +576,7 @@ export class ClientSession implements LinkOwner, Requester {
     const { link } = this
     let takenBytes = 0
     let isOfWatch = false
+    let isAccessEdit = false
     try {
       if (body.length > SLOW_CALL_BYTES) {
         const slices = this.node.transport.callSlices
@@ -586,6 +587,8 @@ export class ClientSession implements LinkOwner, Requester {
       }
       const { method, params, epoch } = decodeCall(body)
       const row = this.node.callTable.rowOf(method)
+      isAccessEdit = method === 'access' && this.login.ended === undefined
+      if (isAccessEdit) this.accessEdits += 1
       isOfWatch = WATCH_METHODS.has(method)
       if (isOfWatch) {
         this.hasWatched = true
@@ -629,6 +632,18 @@ export class ClientSession implements LinkOwner, Requester {
     else this.calls -= 1
     invariant(this.calls >= 0 && this.watchCalls >= 0, 'a call ends once')
     this.settle(id)
+    if (!isAccessEdit) return
+    this.accessEdits -= 1
+    this.closeIfLoggedOut()
+  }
+
+  /**
+   * A change of users may end its own caller's login. The connection stays for the answer, without
+   * which the caller would not show a new password. An ended login has no permissions meanwhile.
+   */
+  private closeIfLoggedOut(): void {
+    const { ended } = this.login
+    if (ended !== undefined && this.accessEdits === 0) this.link.reject(ended)
   }
 
   /**

@@ -14,6 +14,29 @@ function busy({ cluster }: Stage, client: CassioClient, ms: number): Promise<voi
 }
 
 describe('a login ends, and the credentials are fixed', () => {
+  test('login: ended by its own change: the new password arrives, and nothing else passes', () =>
+    withStage(async (stage) => {
+      const { cluster, root } = stage
+      await cluster.run(root.access.grant('web', { kind: 'users' }))
+      const client = await stage.connect({ token: stage.issue() })
+      const ends: string[] = []
+      client.on('loginEnded', ({ error }) => void ends.push(error.message))
+      // The answer waits for the paused member's confirmation.
+      cluster.pause(1)
+      let password: string | undefined
+      const change = client.access.setPassword('web', { revokeTokens: true }).then((answer) => {
+        password = answer.password
+      })
+      await cluster.advance(500)
+      const refused = await cluster.run(failure(client.set('k0', 1)))
+      expect([refused.code, password]).toEqual(['CASSIO_UNAUTHORIZED', undefined])
+      await cluster.run(change)
+      cluster.resume(1)
+      await cluster.advance(3_000)
+      expect(ends).toEqual(['the token was revoked'])
+      await stage.connect({ user: 'web', password })
+    }))
+
   test.each([...deepOnly('expired'), 'revoked'])('login: %s token: everything says so', (how) =>
     withStage(async (stage) => {
       const { cluster } = stage
