@@ -43,9 +43,12 @@ export function chooseVoters(
   const isSpread = staying.some(({ datacenter }) => datacenter !== fit[0]?.datacenter)
   // A member that is down does not raise the count: a container that keeps crashing leaves one at
   // each start. Long silent voters lower it, but not below three, since one survives no failure.
+  // One of them still counts: four of five survive a failure as three of three do, and recover from
+  // a second failure when the silent one returns.
   const usable = fit.filter(({ id }) => isLive(id) || present.includes(id)).length
   const silent = staying.length - fit.length
-  const machines = Math.max(usable, present.length - silent, Math.min(present.length, 3))
+  const counted = Math.max(usable + Math.min(silent, 1), present.length - silent)
+  const machines = Math.max(counted, Math.min(present.length, 3))
   const most = voterCount(Math.min(machines, staying.length))
   if (scheme === undefined || fit.length === 0 || !isSpread) {
     const candidates = staying.length > 0 ? staying : members

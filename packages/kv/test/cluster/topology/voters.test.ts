@@ -35,6 +35,8 @@ test('voters: one drains, and one of two other members is down: the live one get
 
 test.each([
   ['two of five are long silent: the other three vote', 'abcde', 'abcde', 'de', '', 'abc'],
+  ['one of five is long silent: all stay', 'abcde', 'abcde', 'e', '', 'abcde'],
+  ['two of five are long silent, with one heir: five vote', 'abcdef', 'abcde', 'de', '', 'abcdf'],
   ['two of five have just stopped: all stay', 'abcde', 'abcde', '', 'de', 'abcde'],
   ['one of three is long silent: all stay', 'abc', 'abc', 'c', '', 'abc'],
   ['one of four has returned empty: its heir votes too', 'abcde', 'abc', '', 'c', 'abcde'],
