@@ -161,13 +161,15 @@ export function nextStep(observation: Observation): Step {
       `fitting the data of ${podNames(name, switching)} to the cores`,
     )
   }
+  const renaming = rename(current, observation)
+  // A pod exits if it starts with another name than its permanent one, so waiting would not help.
+  if (renaming?.kind === 'blocked') return renaming
   if (absent.length > 0) return waiting
   const silent = current.filter(
     ({ isAlive, lacksLanes, role }) => !isAlive || (lacksLanes && role === 'normal'),
   )
   if (silent.length > 0)
     return { kind: waitOrBlocked, text: `waiting for ${podNames(name, silent)} to answer` }
-  const renaming = rename(current, observation)
   if (renaming !== undefined) return renaming
   if (cluster.isMoving) return { kind: 'wait', text: 'waiting for data to move' }
   if (outdated.length > 0) {

@@ -151,6 +151,7 @@ test.each<[string, Observation, object]>([
   ['its pods stop', { ...observeWest(1, '0j', 0, LEAVE), pods: 0 }, says('blocked', 'to stop')],
   ['it gets a name', observeWest(1, '0', 0, RENAMED), change({ place: [place('0')] })],
   ['it gets a name too late', observeWest(1, '0', 1, RENAMED), says('blocked', 'to west again')],
+  ['a pod exits with that name', observeWest(2, '0 1x', 2, RENAMED), says('blocked', 'west again')],
 ])('scaler of a datacenter: %s: the next step', (_, observation, expected) => {
   const step = nextStep(observation)
   expect(step).toEqual({ text: step.text, ...expected })
