@@ -292,7 +292,7 @@ async function renderOver(known: Resource[], installed: Resource[]): Promise<str
     '/api': { versions: ['v1'] },
     '/apis': { groups },
   }
-  for (const { apiVersion: groupVersion, kind } of known) {
+  for (const { apiVersion: groupVersion, kind } of [...known, { apiVersion: 'v1', kind: 'Pod' }]) {
     const [name, version] = groupVersion.split('/')
     const root = version === undefined ? '/api/v1' : `/apis/${groupVersion}`
     if (version && !answers[root]) groups.push({ name, versions: [{ groupVersion, version }] })
@@ -310,7 +310,7 @@ async function renderOver(known: Resource[], installed: Resource[]): Promise<str
   await once(server.listen(0, '127.0.0.1'), 'listening')
   const address = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
   const flags = ['--dry-run=server', '--disable-openapi-validation', '--take-ownership']
-  const args = [...TEMPLATE.slice(0, -2), ...flags, '--kube-apiserver', address]
+  const args = [...TEMPLATE.slice(0, -2), ...flags, '--is-upgrade', '--kube-apiserver', address]
   const env = { PATH: process.env.PATH, KUBECONFIG: devNull, KUBECACHEDIR: devNull }
   return new Promise<string>((resolve) => {
     execFile('helm', args, { env }, (_, stdout, stderr) => resolve(stdout + stderr))
@@ -331,4 +331,14 @@ testWithHelm('chart: fewer cores and too little memory for the former lanes: ref
   const objects = render({ cores: 8, memory: '8Gi' })
   const installed = [objects['StatefulSet db'], objects['Secret db']]
   expect(await renderOver(Object.values(objects), installed)).toContain('lower cores first')
+})
+
+testWithHelm('chart: pods run without their StatefulSet: an upgrade is refused', async () => {
+  const objects = render({})
+  const pod = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'db-1' } }
+  const over = (...installed: Resource[]) =>
+    renderOver(Object.values(objects), [objects['Secret db'], ...installed])
+  expect(await over(pod)).toContain('would stop all pods but db-0')
+  expect(await over(pod, objects['StatefulSet db'])).toContain('kind: StatefulSet')
+  expect(await over()).toContain('kind: StatefulSet')
 })

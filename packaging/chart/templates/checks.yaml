@@ -18,6 +18,11 @@
 {{- fail (printf "the cluster was founded with replicationFactor %d, and its nodes would not start with %d: to change it, restore a backup into a new release" $founded $factor) }}
 {{- end }}
 
+{{- /* A new StatefulSet begins with one pod, and deletes those that --cascade=orphan has left. */}}
+{{- if and .Release.IsUpgrade (not $installed) (lookup "v1" "Pod" .Release.Namespace (print $name "-1")) }}
+{{- fail (printf "the StatefulSet is gone, and a new one would stop all pods but %s-0: create it with kubectl from `helm get manifest`, with your new storage, and the number of pods as spec.replicas. From then on Helm 4 needs --force-conflicts" $name) }}
+{{- end }}
+
 {{- /* After a change to fewer cores, the former lanes run until they have given their data away. */}}
 {{- $cores := .Values.cores | default 1 | int }}
 {{- $lanes := dig "metadata" "annotations" "cassiopeia/cores" 1 $installed | int | max $cores }}
