@@ -54,9 +54,9 @@ export function streamSource(ports: StreamPorts, options: StreamSourceOptions): 
       turn = (turn + 1) % addresses.length
       tries += 1
       // A mirror without data takes an old copy only after it has tried all other senders.
-      const wantsCurrent = tries < addresses.length && options.staleMs() === Infinity
-      const terms = wantsCurrent ? { ...options, staleMs: () => 0 } : options
-      return new StreamWatch(addresses[turn]!, ports, terms, signal)
+      const hasOthers = tries < addresses.length
+      const staleMs = () => (hasOthers && options.staleMs() === Infinity ? 0 : options.staleMs())
+      return new StreamWatch(addresses[turn]!, ports, { ...options, staleMs }, signal)
     },
   }
 }
