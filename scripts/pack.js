@@ -1,5 +1,5 @@
 /**
- * Makes npm packages that need no others: `dist/packages/cassiopeia-client-0.6.0.tgz` and so on,
+ * Makes npm packages that need no others: `dist/packages/cassiopeia-client-0.7.0.tgz` and so on,
  * each with all code, types, licenses and pages of the manual that belong to it.
  *
  *   node scripts/pack.js [--folders]
