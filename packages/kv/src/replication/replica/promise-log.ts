@@ -45,8 +45,8 @@ import { isLater, type OpenPromise, type Promises } from './promises'
  * Everything after the first incomplete record was never confirmed, and is ignored. When the file
  * has grown large, it is written again with only the open promises: those that are still in force.
  *
- * The file's `Watermark` is its highest ballot, and then its size. A new file is shorter, so it is
- * begun only with a higher ballot than the old one has.
+ * The file's `Watermark` is its highest ballot, and then its size. So a new file keeps all records
+ * of the old one, unless it has a higher ballot. Otherwise a crash could look like damage.
  */
 const HEADER = Buffer.from('4350524d00010000', 'hex')
 const BALLOT_AT = 10
@@ -110,9 +110,10 @@ export class PromiseLog {
     ports: Partial<Pick<Ports, 'tuning' | 'timers'>> = {},
   ): Promise<PromiseLog> {
     const kept = (await unlessMissing(disk.readFile(path))) ?? HEADER
-    for (const promise of decode(kept, path)) promises.add(promise)
+    const records = [...decode(kept, path)]
+    for (const promise of records) promises.add(promise)
     const isUpgraded = kept[UPGRADED_AT] === 1
-    const begun = writeNewFile(disk, path, [...promises.all()], isUpgraded).catch((error) => {
+    const begun = writeNewFile(disk, path, records, isUpgraded).catch((error) => {
       if (!isDiskFull(error)) throw error
       return { file: undefined, bytes: Number.POSITIVE_INFINITY }
     })
@@ -120,7 +121,7 @@ export class PromiseLog {
     const max = tuningOf(ports).threshold('replica.promise-log-bytes', FILE_BYTES_MAX, 256)
     const rest = [isUpgraded, inline, max, ports.timers] as const
     const log = new PromiseLog(disk, path, promises, isSynced, file, bytes, ...rest)
-    log.highest = highestOf(promises.all())
+    log.highest = highestOf(records)
     log.highestWritten = log.highest
     watermarksOf(disk)?.note(path, file === undefined ? [] : watermarkOf(log.highest, bytes))
     return log
@@ -188,7 +189,9 @@ export class PromiseLog {
       this.file = undefined
       await before?.close()
       // The watermark names the highest ballot, so the file keeps it even if it has been lifted.
-      const kept = [...(highest ? [highest] : []), ...this.promises.all()]
+      const open = [...(highest ? [highest] : []), ...this.promises.all()]
+      const old = isHigher ? undefined : await unlessMissing(this.disk.readFile(this.path))
+      const kept = [...decode(old ?? HEADER, this.path), ...open]
       Object.assign(this, await writeNewFile(this.disk, this.path, kept, this.isUpgraded))
       if (this.isSynced) await this.preallocate(this.file!)
     }

@@ -26,3 +26,30 @@ test('promise log: opened on a full disk, then a lower ballot: the file is not d
     expect(await damageOfPromises(disk, '/promises')).toBeUndefined()
   })
 })
+
+test.each(['a start', 'a failed sync'])(
+  'promise log: %s replaces the file: an outdated watermark shows no damage',
+  async (cause) => {
+    const simulation = new Simulation({ seed: 1 })
+    const machine = simulation.process('node')
+    const watermarks = new Watermarks('')
+    const disk = new WatermarkedDisk(machine.ports.disk, watermarks)
+    await simulation.run(async () => {
+      const log = await PromiseLog.open(disk, '/promises', new Promises(), true)
+      const { key, hash } = promiseAt(0)
+      for (const time of [3, 4, 5, 6]) await log.keep({ ...promiseAt(time), key, hash })
+      const outdated = watermarks.of('/promises')!
+      if (cause === 'a start') {
+        await log.close()
+        await PromiseLog.open(disk, '/promises', new Promises(), true)
+      } else {
+        machine.disk.faults.syncFailProbability = 1
+        await expect(log.keep(promiseAt(1))).rejects.toThrow()
+        machine.disk.faults.syncFailProbability = 0
+        await log.keep(promiseAt(2))
+      }
+      watermarks.note('/promises', outdated)
+      expect(await damageOfPromises(disk, '/promises')).toBeUndefined()
+    })
+  },
+)
