@@ -133,3 +133,8 @@ testSeeds('syntax of roles: typing mistakes: no error shows the password', 3, as
     }
   }
 })
+
+test('syntax of roles: a misplaced quote, and comments around PASSWORD: it is not shown', () => {
+  const text = "ALTER 'USER ann WITH -- c\nPASSWORD /* c */''777Zz'"
+  expect(() => parseStatement(text)).toThrow('hidden, as it may be a password')
+})

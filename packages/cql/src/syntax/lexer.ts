@@ -93,8 +93,11 @@ export function syntaxError(text: string, at: number, message: string): CqlError
 export function mayBePassword(text: string, end: number, tokens: readonly Token[]): boolean {
   const before = text.slice(0, end)
   // Comments may separate the keywords in the text, but not in this copy.
-  const keys = tokens.filter(({ start }) => start < end).map(({ key }) => key || "'")
-  return mayHaveCqlPassword(before) || mayHaveCqlPassword(keys.join(' '))
+  const read = tokens.filter(({ start }) => start < end)
+  const keys = read.map(({ key }) => key || "'")
+  // A misplaced quote may have put the keyword inside a string.
+  const isQuoted = read.some((token) => /[\s/]password\b/i.test(token.text))
+  return isQuoted || mayHaveCqlPassword(before) || mayHaveCqlPassword(keys.join(' '))
 }
 
 function tokenOf(kind: Token['kind'], text: string, start: number, end: number): Token {
