@@ -53,9 +53,13 @@ describe('resp: errors', () => {
           const answer = errorText(await cluster.run(asked))
           await cluster.run(stopped)
           setPace(1)
-          await cluster.advance(60_000)
           const isOpen = /^(no error|closed$|.* it may have been applied$)/.test(answer)
-          const found = await cluster.run(other.ask('GET', `n${i}`))
+          // A disk operation that began at the slow pace takes minutes, and reads time out meanwhile.
+          let found: unknown = new Error('not read yet')
+          for (let minute = 0; minute < 30 && found instanceof Error; minute += 1) {
+            await cluster.advance(60_000)
+            found = await cluster.run(other.ask('GET', `n${i}`))
+          }
           expect([answer, isOpen || found]).toEqual([answer, isOpen || null])
           told.add(answer)
           if (!IS_DEEP && both.every((each) => told.has(each))) break

@@ -30,7 +30,10 @@ const CASES = [...ON_KEYS, ...SCANS.map((line) => line.split(' '))].map((words, 
 function shown(request: readonly string[], answers: readonly Answer[]): string[] {
   const line = request.join(' ')
   const text = JSON.stringify(answers, (_, each) => (each instanceof Error ? each.message : each))
-  return [line, VARYING.test(line) ? text.replace(/[\w.:]*\d[\w.:]*/g, '#') : text]
+  if (!VARYING.test(line)) return [line, text]
+  // The replica outside a write's quorum may or may not have the write when it is asked to explain.
+  const decided = text.replace(/"votes".*?(?="outcome")|"rule".*?(?="purge")/g, '')
+  return [line, decided.replace(/[\w.:]*\d[\w.:]*/g, '#')]
 }
 
 test('resp: every command with a key, in a pipeline or in MULTI: it keeps its place', async () => {
