@@ -32,7 +32,7 @@ export type { KeyRange } from './key-range'
 
 export interface KeyValueParts {
   readonly clock: Clock
-  /** Lets a long iteration pause for other work. */
+  /** Lets a long iteration or `getMany` pause for other work. */
   readonly timers?: Timers | undefined
   /** Maps a key's hash to its partition, 0 to `partitions` − 1. */
   readonly partitionOf: PartitionOf

@@ -1,4 +1,4 @@
-import type { Clock } from '@cassiopeia/env'
+import { type Clock, nextTurn, type Timers } from '@cassiopeia/env'
 import { type CassioError, keyHash } from '@cassiopeia/protocol'
 import type { PartitionOf } from '../memtable/key-bytes'
 import type { CellStore, ReadSink } from '../store'
@@ -6,10 +6,13 @@ import { copyOfValue, isLive } from './pending-reads'
 
 /** How many reads of one `getMany` may wait for the disk at the same time. */
 const READS_WAITING_MAX = 64
+/** A `getMany` yields to the event loop after this many reads, as an iteration does. */
+const TURN_READS = 4_096
 
 export interface MultiGetParts {
   readonly cells: CellStore
   readonly clock: Clock
+  readonly timers?: Timers | undefined
   readonly partitionOf: PartitionOf
 }
 
@@ -17,10 +20,12 @@ export interface MultiGetParts {
 export class MultiGet implements ReadSink {
   private readonly values: (Buffer | undefined)[]
   private next = 0
+  /** The reads before this index belong to the current turn. */
+  private end = 0
   private waiting = 0
   /** Whether `give`, which starts reads, is running. `give` must not be called recursively. */
   private isGiving = false
-  private resolve!: (values: (Buffer | undefined)[]) => void
+  private resolve!: () => void
   private reject!: (error: unknown) => void
 
   constructor(
@@ -30,12 +35,18 @@ export class MultiGet implements ReadSink {
     this.values = new Array(keys.length)
   }
 
-  run(): Promise<(Buffer | undefined)[]> {
-    return new Promise((resolve, reject) => {
-      this.resolve = resolve
-      this.reject = reject
-      this.give()
-    })
+  async run(): Promise<(Buffer | undefined)[]> {
+    const { timers } = this.parts
+    while (this.end < this.keys.length) {
+      if (this.end > 0 && timers !== undefined) await nextTurn(timers)
+      this.end = Math.min(this.end + TURN_READS, this.keys.length)
+      await new Promise<void>((resolve, reject) => {
+        this.resolve = resolve
+        this.reject = reject
+        this.give()
+      })
+    }
+    return this.values
   }
 
   onRead(token: number, cell: Buffer | undefined, at: number): void {
@@ -54,7 +65,7 @@ export class MultiGet implements ReadSink {
   private give(): void {
     this.isGiving = true
     const { cells, partitionOf } = this.parts
-    while (this.next < this.keys.length && this.waiting < READS_WAITING_MAX) {
+    while (this.next < this.end && this.waiting < READS_WAITING_MAX) {
       const token = this.next
       const key = this.keys[token]!
       const hash = keyHash(key, 0, key.length)
@@ -63,6 +74,6 @@ export class MultiGet implements ReadSink {
       cells.read(key, 0, key.length, partitionOf(hash, key, 0, key.length), hash, this, token)
     }
     this.isGiving = false
-    if (this.waiting === 0) this.resolve(this.values)
+    if (this.waiting === 0) this.resolve()
   }
 }

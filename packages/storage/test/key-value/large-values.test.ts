@@ -76,3 +76,15 @@ test('entries: a long iteration never waits for the disk: other work still runs'
   expect(seenAtTurn).toBeLessThan(KEYS.length)
   await store.close()
 })
+
+test('getMany: a long list never waits for the disk: other work still runs', async () => {
+  const store = await filled(10)
+  await store.getMany(KEYS)
+  const keys = Array.from({ length: 9_000 }, (_, i) => KEYS[i % KEYS.length]!)
+  let hasTurned = false
+  setImmediate(() => (hasTurned = true))
+  const values = await store.getMany(keys)
+  expect(hasTurned).toBe(true)
+  expect(values.map((value) => value!.toString('latin1', 1, 8))).toEqual(keys)
+  await store.close()
+})
