@@ -91,10 +91,6 @@ export const LEADER = new PeerInterface<Leader>(
   BAD_REPORT,
 )
 
-export function isLeaderMethod(method: string): method is LeaderMethod {
-  return LEADER.has(method)
-}
-
 function isReport({ partitions, versions }: Fields): boolean {
   return Array.isArray(partitions) && Array.isArray(versions)
 }

@@ -31,10 +31,6 @@ interface Mark {
 /** How many marks a tick looks up after cells have arrived. Otherwise it looks up only one. */
 const MARKS_PER_TICK = 8
 
-export function isLeaseMethod(method: string): method is LeaseMethod {
-  return /^lease(s|-take|-beat|-write|-release)$/.test(method)
-}
-
 /**
  * Loads `LeaseService` when a client calls it, or when this node's store has `IN_USE_KEY`. That key
  * is written before the first lease of a keyspace. So its replicas in the home (the datacenters
