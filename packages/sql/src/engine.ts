@@ -74,7 +74,8 @@ export class SqlEngine {
 
   /** The view has every write acknowledged more than this many ms ago. May be Infinity. */
   get staleMs(): number {
-    return Math.ceil(this.nowMs() - this.manager.view.state.currentMs)
+    const { view } = this.manager
+    return view.ageMs(view.state.currentMs)
   }
 
   /**
@@ -272,14 +273,14 @@ export class SqlEngine {
       limitOf('rowsMax', params.rowsMax, resultRowsMax, resultRowsMax),
       limitOf('bytesMax', params.bytesMax, resultBytesMax, resultBytesMax),
     )
+    const states = [view.state, ...tables.map(([, prefix]) => view.keyTable(prefix).state)]
+    const staleMs = view.ageMs(Math.min(...states.map(({ currentMs }) => currentMs)))
     const startMs = this.nowMs()
     const { columns, rows } = asCaller(access, () =>
       statements.guarded(deadline, () =>
         statements.run(params, { tables, access, mayWrite: false }, budget),
       ),
     )
-    const states = [view.state, ...tables.map(([, prefix]) => view.keyTable(prefix).state)]
-    const staleMs = Math.ceil(startMs - Math.min(...states.map(({ currentMs }) => currentMs)))
     return { columns, rows, tookMs: this.nowMs() - startMs, staleMs }
   }
 

@@ -143,6 +143,11 @@ export class View implements MirrorSink {
     return name === SCHEMA_KEY ? this.schemaStamp : this.tables.lastStampOf(name)
   }
 
+  /** The age of data that is current up to `currentMs`, including the time that the host slept. */
+  ageMs(currentMs: number): number {
+    return this.driver.age.of(currentMs)
+  }
+
   catchUp(): void {
     this.driver.catchUp()
   }

@@ -64,3 +64,18 @@ describe.each(['a node', 'a client'])('sql: the view of %s', (kind) => {
     }),
   )
 })
+
+test("sql: a client's host sleeps and wakes offline: its view's staleMs counts the sleep", () =>
+  withViews('a client', async (_near, far, cluster) => {
+    const view = far as SqlView
+    const host = cluster.simulation.processes.find(({ name }) => name === 'far')!
+    cluster.partition([[0, 1, 2, 'near'], ['far']])
+    host.suspend('wall')
+    await cluster.advance(30_000)
+    host.wake()
+    expect(view.queryValues('SELECT * FROM items').staleMs).toBeGreaterThanOrEqual(30_000)
+    expect(view.staleMs).toBeGreaterThanOrEqual(30_000)
+    cluster.heal()
+    await cluster.advance(20_000)
+    expect(view.staleMs).toBeLessThan(10_000)
+  }))
