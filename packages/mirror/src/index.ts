@@ -14,6 +14,7 @@
  *   `stream-source` feeds another mirror from such a response, which `stream-decoder` parses.
  */
 export type { ChangeReader, MirrorChange } from './change-reader'
+export { DataAge } from './data-age'
 export { MIRROR_DEFAULTS, Mirror, type MirrorOptions } from './mirror'
 export { type DriverOptions, MirrorDriver } from './mirror-driver'
 export {

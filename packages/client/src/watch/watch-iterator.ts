@@ -1,4 +1,5 @@
 import { bindContext } from '@cassiopeia/env'
+import { DataAge } from '@cassiopeia/mirror'
 import {
   type CassioError,
   parseWatchConsistency,
@@ -35,6 +36,7 @@ export abstract class WatchIterator<Event> implements AsyncIterableIterator<Even
   private currentMs = Number.NEGATIVE_INFINITY
   /** `currentMs` before the last answer. `staleMs` uses it while that answer has unread events. */
   private takenMs = Number.NEGATIVE_INFINITY
+  private readonly age: DataAge
   /** The request in flight. */
   private polling: Promise<void> | undefined
   private isOver = false
@@ -58,6 +60,7 @@ export abstract class WatchIterator<Event> implements AsyncIterableIterator<Even
     const level = parseWatchConsistency(`${consistency}`)
     const timeoutMs = timeoutOf(options, TIMEOUT_MS_DEFAULT)
     const { aborts, ending } = caller.session
+    this.age = new DataAge(caller.session.ports.clock)
     this.wasOpen = !ending.aborted
     this.signal = signalOf(options)
     for (const signal of [this.signal, ending]) {
@@ -92,8 +95,7 @@ export abstract class WatchIterator<Event> implements AsyncIterableIterator<Even
    * a node reports how far behind it is.
    */
   get staleMs(): number {
-    const currentMs = this.events.length > 0 ? this.takenMs : this.currentMs
-    return Math.ceil(this.caller.session.ports.clock.monotonicMs() - currentMs)
+    return this.age.of(this.events.length > 0 ? this.takenMs : this.currentMs)
   }
 
   /** Returns the watch itself, for `for await`. */
@@ -150,6 +152,7 @@ export abstract class WatchIterator<Event> implements AsyncIterableIterator<Even
   private async poll(): Promise<void> {
     const { answer, currentMs } = await this.requests.next()
     this.take(answer)
+    this.age.check(this.currentMs)
     this.takenMs = this.currentMs
     this.currentMs = Math.max(this.currentMs, currentMs ?? this.currentMs)
   }

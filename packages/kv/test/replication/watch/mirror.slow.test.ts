@@ -310,6 +310,23 @@ describe('mirror', () => {
     })
   })
 
+  test('watch: its host sleeps and wakes offline: staleMs counts the sleep', async () => {
+    await withCluster({ ...three, nodes: 1 }, async (cluster) => {
+      const watch = (await connectClient(cluster, { name: 'host' })).watch({ prefix: '' })
+      watch.next().catch(() => {})
+      await cluster.advance(6_000)
+      expect(watch.staleMs).toBeLessThan(6_000)
+      cluster.simulation.cut('host', 'node-0')
+      host(cluster).suspend('wall')
+      await cluster.advance(30_000)
+      host(cluster).wake()
+      expect(watch.staleMs).toBeGreaterThanOrEqual(30_000)
+      cluster.heal()
+      await cluster.advance(20_000)
+      expect(watch.staleMs).toBeLessThan(10_000)
+    })
+  })
+
   test('mirror: a short program with a file, and the cluster is up: `ready` has the latest', async () => {
     await withCluster(three, async (cluster) => {
       const writer = await connectClient(cluster)
