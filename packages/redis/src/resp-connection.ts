@@ -163,14 +163,14 @@ export class RespConnection
 
   /** The client has closed its sending side, as `nc -N` does. Its requests are still answered. */
   onEnd(): void {
-    if (this.backlog?.keepsEnd()) return
+    // A blocked command must stop waiting now, even if requests remain in the backlog.
     this.noteEnd()
     this.endInput()
   }
 
   /** Decides whether the client has given up. A paused or blocked one is silent for other reasons. */
   private noteEnd(): void {
-    if (this.isInputEnded || this.paused || this.isBlocked) return
+    if (this.isInputEnded || this.paused || this.isBlocked || this.backlog?.hasChunks) return
     this.hasGivenUp = this.gateway.silence.isLongSince(this.activeMark)
   }
 
@@ -399,7 +399,7 @@ export class RespConnection
       if (this.auth.isPending) return false
       if (writer.isFull || order.bytes > gateway.node.settings.connectionBytesMax) break
       if (!this.isHeld && !reader.next()) {
-        if (this.isInputEnded) this.quit()
+        if (this.isInputEnded && !this.backlog?.hasChunks) this.quit()
         if (reader.fault === undefined) return true
         dispatcher.keys.readGathered(this.level)
         this.onFault()

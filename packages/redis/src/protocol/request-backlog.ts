@@ -24,7 +24,6 @@ export interface BacklogOwner {
   readonly isOverLimit: boolean
   read(chunk: Buffer): void
   onStalled(): void
-  onEnd(): void
   onBacklogRefused(error: CassioError): void
 }
 
@@ -41,7 +40,6 @@ export class RequestBacklog {
   private timer: Timer | undefined
   private sentAtLastCheck = -1
   private fullChecks = 0
-  private isEnded = false
   private isDelivering = false
 
   constructor(
@@ -69,10 +67,8 @@ export class RequestBacklog {
     return true
   }
 
-  /** Delays the end of the input until the backlog is empty. Returns whether it was delayed. */
-  keepsEnd(): boolean {
-    this.isEnded = this.chunks.length > 0
-    return this.isEnded
+  get hasChunks(): boolean {
+    return this.chunks.length > 0
   }
 
   /** Gives the owner one chunk in each turn, and then lets it read from the socket again. */
@@ -110,7 +106,6 @@ export class RequestBacklog {
     const { bytes, charge } = chunks.shift()!
     this.account.give(charge)
     owner.read(bytes)
-    if (this.isEnded && chunks.length === 0) owner.onEnd()
     if (!owner.paused) this.resume()
   }
 

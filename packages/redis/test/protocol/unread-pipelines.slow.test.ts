@@ -52,6 +52,27 @@ describe('a client sends a whole pipeline before it reads', () => {
     }))
 })
 
+test.each(['end', 'destroy'] as const)(
+  'a blocked client with a long pipeline leaves (%s): it takes no element, and its writes run',
+  (leave) =>
+    withCluster(SETUP, async (cluster) => {
+      const [client, other] = [await RespClient.dial(cluster), await RespClient.dial(cluster)]
+      void client.ask('BLPOP', 'jobs', 0)
+      await cluster.advance(100)
+      for (const key of ['a', 'b', 'c', 'd']) {
+        void client.ask('SET', key, VALUE)
+        await cluster.advance(10)
+      }
+      client[leave]()
+      await cluster.advance(500)
+      await cluster.run(other.ask('RPUSH', 'jobs', 'job'))
+      await cluster.advance(500)
+      expect(await cluster.run(other.ask('LRANGE', 'jobs', 0, -1))).toEqual(['job'])
+      if (leave === 'end') expect(await cluster.run(other.ask('EXISTS', ...'abcd'))).toBe(4)
+      expect(client.closed).toBe(true)
+    }),
+)
+
 describe('a pipeline with many large answers', () => {
   const keys = Array.from({ length: 40 }, (_, i) => `k${i}`)
   const values = keys.map(() => VALUE)
