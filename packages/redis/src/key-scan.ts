@@ -37,16 +37,28 @@ export interface KeyRange {
  * @param start Returns only keys that begin with these bytes.
  * @throws CassioError as reads do.
  */
-export async function scanKeys(
+export function scanKeys(
   session: RespSession,
   keyspace: ClientKeyspace,
   from: number,
   count: number,
   start?: Buffer,
 ): Promise<KeyRange> {
+  return ReplySizeLimit.around(session, (budget) =>
+    scanWithin(budget, session, keyspace, from, count, start),
+  )
+}
+
+async function scanWithin(
+  budget: ReplySizeLimit,
+  session: RespSession,
+  keyspace: ClientKeyspace,
+  from: number,
+  count: number,
+  start: Buffer | undefined,
+): Promise<KeyRange> {
   const { partitionBits } = session.gateway.node.view.table
   const first = keyspace.number * 2 ** partitionBits
-  const budget = new ReplySizeLimit(session)
   const keys: Buffer[] = []
   let cursor: ScanCursor = { partition: first + from }
   // Ask for one extra key: a full page does not show whether its last partition is complete.

@@ -95,6 +95,18 @@ describe('a pipeline with many large answers', () => {
       expect(await cluster.run(answers)).toEqual([values, values, values])
     }))
 
+  test("SCAN waits for the memory that another client's unread answers hold", () =>
+    withKeys({ answerBytesMax: 1_200_000 }, async (cluster, client) => {
+      const names = keys.map((key) => `name${key}`.padEnd(3_000, '.'))
+      await cluster.run(client.ask('MSET', ...names.flatMap((name) => [name, 1])))
+      const stalled = await RespClient.dial(cluster)
+      stalled.pause()
+      for (const key of keys) void stalled.ask('GETDEL', key)
+      await cluster.advance(300)
+      const answer = await cluster.run(client.ask('SCAN', 0, 'MATCH', 'name*', 'COUNT', 1_000))
+      expect(answer).toEqual(['0', expect.arrayContaining(names)])
+    }))
+
   test('GETDELs pass the limit for unread output together: a reader gets every value', () =>
     withKeys({ outputBytesMax: 1_200_000 }, async (cluster, client) => {
       const answers = Promise.all(keys.map((key) => client.ask('GETDEL', key)))
