@@ -4,7 +4,6 @@ import {
   type ClientKeyspace,
   type Login,
   nameOf,
-  READ_ONLY_ERROR,
   type TransactionKeys,
 } from '@cassiopeia/kv'
 import {
@@ -531,8 +530,6 @@ function parseOperation(
   try {
     return operationOf(command, session, args)!
   } catch (error) {
-    // As on a Redis replica, a read-only node fails only the script that writes.
-    if (error === READ_ONLY_ERROR) return replyErrorOf(READ_ONLY_ERROR)
     return isCommandError(error) ? error : abort(error)
   }
 }

@@ -242,6 +242,26 @@ describe('resp: scripts', () => {
     })
   })
 
+  test('resp: a read-only node runs a script until it writes, and forwards none', async () => {
+    await withCluster({ nodes: 3, seed: 1 }, async (cluster) => {
+      const writer = await RespClient.dial(cluster, 1)
+      await cluster.run(writer.ask('SET', 'lock', 'me'))
+      await cluster.run(cluster.restart(0, { readOnly: true }))
+      await cluster.advance(2_000)
+      partsOf(cluster, 0).serial.isContended = () => true
+      const client = await RespClient.dial(cluster, 0)
+      const ask = (...words: string[]) => cluster.run(client.ask(...words))
+      const refused = new Error("READONLY You can't write against a read only replica.")
+      expect(await ask('EVAL', RELEASE, '1', 'lock', 'you')).toBe(0)
+      expect(await ask('EVAL', RELEASE, '1', 'lock', 'me')).toEqual(refused)
+      await ask('MULTI')
+      for (const owner of ['me', 'you'])
+        await ask('EVALSHA', sha1Of(Buffer.from(RELEASE)), '1', 'lock', owner)
+      expect(await ask('EXEC')).toEqual([refused, 0])
+      expect(await ask('GET', 'lock')).toBe('me')
+    })
+  })
+
   test('resp: scripts: the shebang line sets their flags', async () => {
     await withCluster({ nodes: 1, seed: 6 }, async (cluster) => {
       const client = await RespClient.dial(cluster)

@@ -1,7 +1,7 @@
 /** The commands that scripts can call. A script runs as one transaction. */
 
 import { seededUnit, type Unit, unpacked } from '@cassiopeia/collections'
-import type { AtomicKeys, ClientKeyspace } from '@cassiopeia/kv'
+import { type AtomicKeys, type ClientKeyspace, READ_ONLY_ERROR } from '@cassiopeia/kv'
 import type { ScriptCall } from '@cassiopeia/lua'
 import { ownRefusal, refusal } from '@cassiopeia/protocol'
 import { firstUnmet, guardCommand } from '../../check-command'
@@ -59,6 +59,8 @@ export function callsOn(
         return OK
       }
     } catch (error) {
+      // As on a Redis replica, a read-only node fails only the script that writes, not its MULTI.
+      if (error === READ_ONLY_ERROR) throw replyErrorOf(READ_ONLY_ERROR)
       return caught(error)
     }
     if (keyspace.id !== options.keyspace.id && flags.includes('write')) {

@@ -1,4 +1,3 @@
-import { checkWritable } from '@cassiopeia/kv'
 import { readShebang, type Script, ScriptFailure } from '@cassiopeia/lua'
 import { refusal, sha1Of, withoutKeyspace } from '@cassiopeia/protocol'
 import { argument, KEY, many, optional } from '../../arguments/command-arguments'
@@ -127,7 +126,6 @@ function evaluating(name: string, since: string, find: Find, findSource: FindSou
       seed,
     }
     const isHarmless = isReadOnly || readShebang(script.source).isReadOnly
-    if (!isHarmless && session.isForwarded !== true) checkWritable(session.gateway.node)
     const scans = new TransactionScans()
     return runIn(session, script, find, { isReadOnly: isHarmless, scans, seed, keyspace })
   }
@@ -151,6 +149,8 @@ function evaluating(name: string, since: string, find: Find, findSource: FindSou
       return args
     },
     forwardedAs: (caller, [given, ...rest]) => {
+      // The other node would not refuse the script's writes.
+      if (!isReadOnly && caller.gateway.node.settings.readOnly) return undefined
       const plain = isReadOnly ? 'eval_ro' : 'eval'
       if (findSource === fromSource) return [Buffer.from(plain), given!, ...rest]
       // SCRIPT FLUSH may have removed the script since the command began.
