@@ -3,11 +3,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { CassioClient } from '@cassiopeia/client'
 import { CassioError } from '@cassiopeia/protocol'
+import { warnOfOmissions } from '../../packages/cli/src/commands/cluster/bring-up'
 import { readState, writeState } from '../../packages/cli/src/local-cluster/state-file'
 import { MemoryClient } from '../../packages/cli/test/verbs/transfer/memory-client'
 import { runLine } from '../../packages/cli/test/verbs/transfer/run-line'
 import { readFileList, saveFileList } from '../../packages/transfer/src/files/file-list'
 import { CopiedKeys, copiedKeysPath } from '../../packages/transfer/src/redis/copied-keys'
+import type { Internal } from '../inside'
 import { freeze, frozen, thaw } from './frozen'
 
 const KEYS = 3_000
@@ -118,5 +120,40 @@ describe('formats: files of the commands of 0.4.0', () => {
     writeFileSync(pathOf('old.csv'), text)
     const verdict = await run('import @old.csv --verify --extra', client)
     expect(verdict).toBe('compared 3 keys: all equal\n')
+  })
+})
+
+const RENAMING = 'import @rows.csv --key id --rename a=b --omit c --null NULL'
+
+/** Interrupts an import with flags for its columns, and records the settings of a local cluster. */
+async function makeLaterFiles() {
+  const rows = Array.from({ length: KEYS }, (_, i) => `k${1_000 + i},x,y\n`)
+  writeFileSync(pathOf('rows.csv'), `id,a,c\n${rows.join('')}`)
+  const target = new MemoryClient()
+  target.failures.push(...Array(2_000), new CassioError('CASSIO_VALUE_TOO_LARGE', 'no'))
+  await run(RENAMING, target).catch(() => {})
+  writeState(directory, { ...LOCAL_CLUSTER, startedWith: ['--files', 'CASSIO_SECRET'] })
+  return freeze(readdirSync(directory).map((name) => [name, readFileSync(pathOf(name))]))
+}
+
+describe('formats: files of the commands of 0.7.0', () => {
+  beforeAll(async () => {
+    directory = mkdtempSync(join(tmpdir(), 'cassio-formats-'))
+    const files = await frozen('commands-2', makeLaterFiles)
+    for (const [name, bytes] of thaw(files)) writeFileSync(pathOf(name), bytes)
+  })
+  afterAll(() => rmSync(directory, { recursive: true }))
+
+  test('formats: an interrupted import with --rename: is resumed with the same flags', async () => {
+    const client = new MemoryClient()
+    await expect(run('import @rows.csv --key id --resume', client)).rejects.toThrow('other options')
+    expect(await run(`${RENAMING} --resume`, client)).toMatch(/already imported: 1,\d+ keys/)
+  })
+
+  test('formats: the settings of a local cluster: a start without them warns', () => {
+    const write = jest.fn()
+    const io: Internal = { environment: {}, errors: { write } }
+    warnOfOmissions({ nodeFlags: [] } as Internal, readState(directory), io)
+    expect(String(write.mock.calls)).toMatch('was started with --files and CASSIO_SECRET')
   })
 })

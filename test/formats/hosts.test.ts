@@ -1,9 +1,11 @@
 import { type CassioClient, StoredValue } from '@cassiopeia/client'
+import { encodeValue, type LockLine } from '@cassiopeia/protocol'
 import { setMaintenance } from '../../packages/agent/src/services/maintenance'
 import { Host, TEMPLATE, World } from '../../packages/agent/test/render/world'
 import { SimHost } from '../../packages/agent/test/world'
 import { collect, connectClient } from '../../packages/kv/test/node/support'
 import { type SimulatedCluster, startCluster } from '../../packages/server/src'
+import type { Internal } from '../inside'
 import { filesOf, frozen, putFiles } from './frozen'
 
 const AGENT = { directory: '/agent', mirror: ['config/'] }
@@ -173,4 +175,83 @@ describe('formats: what 0.4.0 keeps for hosts and programs', () => {
     await cluster.advance(5_000)
     expect(await cluster.run(client.get('services/db/h1/db'))).toMatchObject({ reason: 'new disk' })
   })
+})
+
+/** Returns the keys while a gate is closed, and after a short opening and an election. */
+async function makeCoordination() {
+  await using cluster = await startOne('formats')
+  const client = await connectClient(cluster)
+  const gate = client.coordination.gate('gate')
+  return await cluster.run(async () => {
+    await gate.close()
+    const before = await keysOf(client)
+    await gate.open()
+    await gate.close()
+    const { fence } = await client.coordination.lead('lock', 'ann', { ttlMs: 10_000 })
+    return { before, after: await keysOf(client), fence: fence.toString(16).padStart(16, '0') }
+  })
+}
+
+/** Registers a service with two checks, and deregisters the first. */
+async function makeRegistration() {
+  await using cluster = await startOne('formats')
+  const host = new SimHost(cluster, 'h1')
+  await host.agent(AGENT)
+  const Checks = ['gone', 'left'].map((Name) => ({ Name, TTL: '1h' }))
+  await host.ask('PUT /v1/agent/service/register', { Name: 'web', Port: 80, Checks })
+  await host.ask('PUT /v1/agent/check/deregister/service:web:1')
+  const path = '/agent/registered.json'
+  return { [path]: filesOf(machineOf(cluster, 'h1'))[path]! }
+}
+
+describe('formats: what 0.7.0 adds for hosts and programs', () => {
+  const coordinationKeys = () => frozen('coordination-1', makeCoordination)
+
+  test("formats: a gate's last opening: a waiter that has missed it passes", async () => {
+    const { before, after } = await coordinationKeys()
+    await using cluster = await startOne('later')
+    const client = await connectClient(cluster)
+    await cluster.advance(1_000)
+    await cluster.run(putKeys(client, before))
+    const passing = client.coordination.gate('gate').pass({ waitMs: 5_000 })
+    await cluster.advance(1_000)
+    // `close` writes the opening before the gate.
+    after.sort((a, b) => b.key.length - a.key.length)
+    await cluster.run(putKeys(client, after))
+    await expect(cluster.run(passing)).resolves.toBeUndefined()
+  })
+
+  test("formats: a lock's entry: keeps its fence, and ends after its last heartbeat", async () => {
+    const { after, fence } = await coordinationKeys()
+    await using cluster = await startOne('later')
+    const client = await connectClient(cluster)
+    const { coordination } = client
+    await cluster.advance(1_000)
+    await cluster.run(putKeys(client, after))
+    const line = (await cluster.run(client.get<LockLine>('lock')))!
+    // The copy has a new stamp, so only its entry has the fence.
+    await cluster.run(client.set('copy', line))
+    // The SDK repeats a join in this way when it has got no answer.
+    const join = { do: 'line', edit: encodeValue({ join: line.entries[0] }).bytes }
+    const { atomic } = (coordination as Internal).ports()
+    const answer = await cluster.run<Internal>(atomic.run(Buffer.from('copy'), join, {}))
+    expect(answer.stamp).toMatch(new RegExp(`^${fence}`))
+    expect(await cluster.run(coordination.leader('lock'))).toBe('ann')
+    await cluster.advance(30_000)
+    expect(await cluster.run(coordination.leader('lock'))).toBeUndefined()
+  })
+
+  // 0.6.0 made the first file, which lists the check in `removedChecks`.
+  test.each(['registrations-1', 'registrations-2'])(
+    'formats: %s: a deregistered check stays away, and the other keeps its id',
+    async (name) => {
+      const files = await frozen(name, makeRegistration)
+      await using cluster = await startOne('later')
+      const host = new SimHost(cluster, 'h1')
+      putFiles(machineOf(cluster, 'h1'), files)
+      await host.agent(AGENT)
+      const { json } = await host.ask('GET /v1/agent/checks')
+      expect(Object.keys(json)).toEqual(['service:web:2'])
+    },
+  )
 })

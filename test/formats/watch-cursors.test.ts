@@ -1,10 +1,12 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { EventCursors } from '../../packages/client/src/watch/event-cursors'
 import {
   decodeCursor,
   encodeCursor,
   withWholeIds,
 } from '../../packages/kv/src/replication/watch/cursor'
+import { frozen } from './frozen'
 
 /** Clients keep cursors across upgrades. Never change these texts: a new form gets a new entry. */
 const TEXTS: Record<string, string> = JSON.parse(
@@ -38,4 +40,21 @@ test.each([
   // No node writes this form any more.
   if (form !== 'counted') expect(encodeCursor(cursorWith(16), isShort)).toBe(TEXTS[form])
   expect(withWholeIds(decodeCursor(TEXTS[form]!), ids)).toEqual(cursorWith(isShort ? 8 : 16))
+})
+
+test("formats: an event's cursor: nodes read its start, and the SDK repeats no event", async () => {
+  const ofNode = TEXTS.dated!
+  const changes = Array.from({ length: 12 }, (_, i) => ({
+    key: Buffer.from(`k${i}`),
+    stamp: `${10 + i}`.repeat(16),
+  }))
+  const cursorsFrom = (from: string, sent: typeof changes) =>
+    new EventCursors(from).take(sent, ofNode, () => true)
+  const cursor = await frozen('event-cursors-1', async () => cursorsFrom(ofNode, changes)[10]!)
+  expect(decodeCursor(cursor)).toEqual(decodeCursor(ofNode))
+  // Only the digest covers the first three changes. Without them, only the keys' stamps apply.
+  for (const sent of [changes, changes.slice(3)]) {
+    const cursors = cursorsFrom(cursor, sent)
+    expect(sent.filter((_, i) => cursors[i] !== undefined)).toEqual([changes[11]])
+  }
 })
