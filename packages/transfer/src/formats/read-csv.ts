@@ -314,11 +314,16 @@ class Columns {
 function quotedCells(cells: readonly string[], raw: string, separator: string): boolean[] {
   let from = 0
   return cells.map((cell) => {
-    const written = raw.indexOf(cell.replaceAll('"', '""'), from)
-    const end = raw.indexOf(separator, written < 0 ? from : written + cell.length)
+    let end = raw.indexOf(separator, from)
     const text = raw.slice(from, end < 0 ? undefined : end)
+    const isInQuotes = text.trimStart().startsWith('"')
+    if (isInQuotes) {
+      // Only a cell whose inner quotes are doubled may contain the separator.
+      const [at, written] = [from + text.indexOf('"'), `"${cell.replaceAll('"', '""')}"`]
+      if (raw.startsWith(written, at)) end = raw.indexOf(separator, at + written.length)
+    }
     from = end + separator.length
-    return text.trimStart().startsWith('"')
+    return isInQuotes
   })
 }
 

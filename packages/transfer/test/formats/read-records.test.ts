@@ -1,6 +1,7 @@
 import { StoredValue } from '@cassiopeia/client'
 import { KeyedRandom } from '@cassiopeia/env'
 import { chooseSeed } from '../../../../test/seed'
+import { FileLayout } from '../../src/formats/file-layout'
 import { InputWarnings } from '../../src/formats/input-warnings'
 import { formatEntry, LineSum } from '../../src/formats/lines'
 import { stored } from '../../src/formats/notation'
@@ -23,6 +24,26 @@ async function read(
   }
   return entries
 }
+
+test.each([',', '\t'])(
+  'transfer: cells with quotes and %j: a later cell is null only without quotes',
+  async (separator) => {
+    const list = `["a","b","c","d"]`.replaceAll(',', separator)
+    const inQuotes = (text: string) => `"${text.replaceAll('"', '""')}"`
+    const rows = [
+      ['key', 'a', 'b', 'c', 'd'],
+      ['1', inQuotes(list), '\\N', '"\\N"', '\\N'],
+      ['2', '5" nail', '\\N', inQuotes('5" nail'), '"\\N"'],
+      ['3', '"a 5" nail"', '', '"\\N"', '\\N'],
+    ]
+    const file = rows.map((row) => row.join(separator)).join('\r\n')
+    expect(await read(file, { separator, layout: new FileLayout({ null: '\\N' }) })).toEqual([
+      ['1', { a: list, b: null, c: '\\N', d: null }],
+      ['2', { a: '5" nail', b: null, c: '5" nail', d: '\\N' }],
+      ['3', { a: 'a 5" nail', b: '', c: '\\N', d: null }],
+    ])
+  },
+)
 
 describe('transfer: tables', () => {
   const TABLE = 'id,name,price\n7,"Ada, ""the"" first",1.50\n8,Jürgen,"2,75"\n'
