@@ -93,7 +93,10 @@ export class ValueChecker {
         andThen(this.readsAs(choice, output), (fits) => (fits ? choice : otherwise()))
       const asGiven = () =>
         andThen(this.parse(key, asStored(given), 'once stored, the new value'), () => given)
-      const withAllFields = () => choose(withGivenValues(output, given, true), asGiven)
+      // The copy lacks what the schema has read through the getters of a class.
+      const withGetters = () =>
+        isExact ? asGiven() : choose(withGivenValues(output, value), asGiven)
+      const withAllFields = () => choose(withGivenValues(output, given, true), withGetters)
       return choose(output, () =>
         choose(withGivenValues(output, given), () => choose(given, withAllFields)),
       )
@@ -163,6 +166,9 @@ function withGivenValues(output: unknown, given: unknown, keepsAll = false): unk
   if (given === undefined) return output
   if (Array.isArray(output) && Array.isArray(given)) {
     return given.map((item, i) => withGivenValues(output[i], item, keepsAll))
+  }
+  if (output instanceof Set && given instanceof Set) {
+    return new Set(withGivenValues([...output], [...given], keepsAll) as unknown[])
   }
   if (output instanceof Map && given instanceof Map) {
     return new Map(

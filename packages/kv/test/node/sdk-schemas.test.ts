@@ -253,6 +253,30 @@ describe.each([false, true])('schemas: async %s', (isAsync) => {
       expect(await rules.get('k')).toEqual(new Map([['a', { id: 1, text: /a+/ }]]))
     }))
 
+  test('a generated default in a Set, beside a transform: all reads return the same', () =>
+    cluster.run(async () => {
+      let ids = 0
+      const itemOf = ({ id = ++ids, n }: Count & { id?: number }) => ({ id, n: n * 100 })
+      const parse = (all: Set<Count>) => new Set([...all].map(itemOf))
+      const carts = client.withPrefix('set:', parsing(parse, isAsync))
+      await carts.set('k', new Set([{ n: 2 }]))
+      expect(await carts.get('k')).toEqual(new Set([{ id: 1, n: 200 }]))
+    }))
+
+  test('a transformed field is the getter of a class: its value is stored', () =>
+    cluster.run(async () => {
+      class Price {
+        fields = { n: 2 }
+        get n() {
+          return this.fields.n
+        }
+      }
+      const parse = ({ n = 0 }: Count) => ({ n: n * 100 })
+      const cents = client.withPrefix('getter:', parsing(parse, isAsync))
+      await cents.set('k', new Price())
+      expect(await cents.get('k')).toEqual({ n: 200 })
+    }))
+
   test('a transform changes its input in place: it applies once', () =>
     cluster.run(async () => {
       const parse = (count: Count) => Object.assign(count, { n: count.n * 100 })
