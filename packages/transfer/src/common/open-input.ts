@@ -91,7 +91,12 @@ async function* inflated(
   try {
     yield* inflater as unknown as AsyncIterable<Buffer>
   } catch (error) {
-    if (!String((error as NodeJS.ErrnoException).code).startsWith('Z')) throw error
+    const code = String((error as NodeJS.ErrnoException).code)
+    if (!code.startsWith('Z')) throw error
+    if (code.endsWith('windowTooLarge')) {
+      const advice = 'Unpack it first, with zstd -d --long=31.'
+      throw invalid(`${path} was compressed with a window above 128 MiB`, advice)
+    }
     throw damaged(path, (error as Error).message)
   }
 }

@@ -7,6 +7,8 @@ import { zstdFrames } from '../../src/common/zstd-frames'
 const FIRST = '28b52ffd' + '2005' + '1000006162' + '1b000063'
 /** `d`, with a window size and a checksum. */
 const SECOND = '28b52ffd045809000064e4147d90'
+/** `d`, with a window of 2 GiB. */
+const LONG = '28b52ffd00a809000064'
 const SKIPPABLE = '502a4d18' + '02000000' + 'ffff'
 const FILE = SKIPPABLE + FIRST + SKIPPABLE + SECOND
 
@@ -44,4 +46,5 @@ test('zstd: a file is opened: it is read whole, or refused', async () => {
     return expect(read(FILE)).rejects.toThrow('cannot read')
   expect(await read(FILE)).toBe('abcccd')
   await expect(read(FIRST.slice(0, -2))).rejects.toThrow('damaged or cut off')
+  await expect(read(LONG)).rejects.toMatchObject({ advice: expect.stringContaining('--long=31') })
 })
