@@ -128,6 +128,16 @@ describe('write at ONE: a round has missed it', () => {
     expect(await valueAfter(byRedis('INCR', 'k'))).toBe('new')
   })
 
+  // Otherwise the coordinator's own hint would save the write, whatever the replica does.
+  test('the round changes nothing, and repair comes without hints: the write stays', async () => {
+    const read: Step = async (client, cluster) => {
+      await cluster.advance(5_000)
+      await cluster.run(client.repair())
+      return readLater(client, cluster)
+    }
+    expect(await valueAfter(round(), { read, node: NO_HINTS })).toBe('new')
+  })
+
   test('the round changes the key: the change wins', async () => {
     expect(await valueAfter(byRedis('APPEND', 'k', 'er'))).toBe('older')
   })
