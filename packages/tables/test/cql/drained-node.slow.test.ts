@@ -8,7 +8,7 @@ import { connectClient, withCluster } from '../../../kv/test/node/support'
 import { WireClient } from '../../../kv/test/node/wire-client'
 import { RespClient } from '../../../redis/test/resp-client'
 import { parseAnswers } from '../../../server/test/protocols/http/http-client'
-import { withTables } from './cluster'
+import { codeNameOf, failureOf, withTables } from './cluster'
 
 const LEAVER = 2
 const PAUSE_MS = 10
@@ -81,6 +81,16 @@ testSeeds('drain: clients of all protocols write: no request fails', byTier(1, 3
     expect(await cluster.run(other.ask('GET', 'redis'))).toBe(`${answered}`)
   }),
 )
+
+test('drain: a driver changes the schema through the drained node: no outcome is unknown', () =>
+  withTables(OPTIONS, async (world, cluster) => {
+    const driver = await world.connect(LEAVER)
+    const migrate = async () => {
+      for (let step = 0; ; step += 1) await driver.query(`ALTER TABLE t WITH comment = '${step}'`)
+    }
+    const [refusal] = await cluster.run(Promise.all([failureOf(migrate()), cluster.drain(LEAVER)]))
+    expect(codeNameOf(refusal)).toBe('unavailable')
+  }))
 
 test('drain: it is cancelled after the node has dismissed its clients: the node serves again', () =>
   withCluster({ nodes: 3, node: OPTIONS.node }, async (cluster) => {

@@ -701,8 +701,12 @@ export class MembersService {
     if (this.isRebalancing) return
     this.isRebalancing = true
     try {
-      let hasMoved = true
-      while (hasMoved) hasMoved = await this.proposer.queue.run(() => this.proposeStep())
+      for (let dismissed: number[] = []; ; ) {
+        const step = await this.proposer.queue.run(() => this.proposeStep(dismissed))
+        if (step === false) break
+        dismissed = step === true ? [] : step
+        if (dismissed.length > 0) await this.dismiss(dismissed)
+      }
     } catch (error) {
       const { code, message } = error as CassioError
       if (!mayPass(code)) logger.error('members cannot change', { code, reason: message })
@@ -711,8 +715,12 @@ export class MembersService {
     }
   }
 
-  /** Commits the next step of the moves. Returns false if there is none. */
-  private async proposeStep(): Promise<boolean> {
+  /**
+   * Commits the next step of the moves.
+   * @param dismissed The seats of the members that have just sent their clients elsewhere.
+   * @returns false if there is no step, or the seats of the members that must do so first.
+   */
+  private async proposeStep(dismissed: readonly number[]): Promise<boolean | number[]> {
     const { membership } = this.parts
     const { authority } = membership.changes
     if (!authority.isLeader) return false
@@ -721,7 +729,16 @@ export class MembersService {
     const facts = this.rebalancerFacts(membership.view!)
     const change = this.damaged.next(map, facts.isLive) ?? this.rebalancer.next(map, facts)
     if (change === undefined) return false
-    if (change.members && !(await this.mayLeave(map, change.members))) return false
+    if (change.members) {
+      const leaving = map.members.filter(
+        ({ id }) => !change.members!.some((each) => each.id === id),
+      )
+      const seats = leaving.map(({ id }) => map.seats.indexOf(id))
+      // This is checked again after the dismissal: the clients' last writes may have left hints.
+      if (!(await this.mayLeave(seats))) return false
+      const live = seats.filter((seat) => membership.view!.isLive(seat))
+      if (live.some((seat) => !dismissed.includes(seat))) return live
+    }
     const changed = await authority.propose(change)
     this.stepEpoch = changed.epoch
     this.logMove(changed)
@@ -729,27 +746,28 @@ export class MembersService {
   }
 
   /**
-   * Prepares the removal of drained members: they send their clients elsewhere. A member stays while
-   * it has own hints, which may be the only copies of writes.
+   * Asks drained members to send their clients elsewhere. It runs outside the queue of changes: a
+   * member first answers its clients, whose changes of the schema or the users wait in that queue.
    */
-  private async mayLeave(map: ClusterMap, staying: ClusterMap['members']): Promise<boolean> {
-    const { awaitHints, calls, membership, time, logger } = this.parts
-    const leaving = map.members.filter(({ id }) => !staying.some((each) => each.id === id))
-    const seats = leaving.map(({ id }) => map.seats.indexOf(id))
-    const view = membership.view!
+  private async dismiss(seats: readonly number[]): Promise<void> {
+    const { calls, membership } = this.parts
+    const { epoch } = membership.changes.authority.map!
+    const asking = seats.map((seat) =>
+      calls.call(membership.view!.peers[seat], 'dismiss-clients', { epoch }, DISMISSAL_WAIT_MS),
+    )
     // A node of an earlier release refuses the call, and is removed all the same.
-    const dismiss = (seat: number) =>
-      calls
-        .call(view.peers[seat], 'dismiss-clients', { epoch: map.epoch }, DISMISSAL_WAIT_MS)
-        .catch(() => {})
+    await Promise.allSettled(asking)
+  }
+
+  /** A drained member stays while it has own hints, which may be the only copies of writes. */
+  private async mayLeave(seats: number[]): Promise<boolean> {
+    const { awaitHints, membership, time, logger } = this.parts
+    const view = membership.view!
     try {
-      await awaitHints(seats, time.refresh() + HINTS_WAIT_MS)
-      await Promise.all(seats.filter((seat) => view.isLive(seat)).map(dismiss))
-      // The clients' last writes may have left further hints.
       await awaitHints(seats, time.refresh() + HINTS_WAIT_MS)
       return true
     } catch {
-      const nodes = leaving.map(({ address }) => address).join(', ')
+      const nodes = seats.map((seat) => view.addressOf(seat)).join(', ')
       logger.info('drained nodes stay until they have delivered their writes at ONE', { nodes })
       return false
     }
