@@ -112,6 +112,19 @@ test('schema service: three nodes: each change is made once, and all live nodes 
   await close()
 })
 
+test('schema service: a second node awaits its share: the factor is not lowered to 1', async () => {
+  const { cluster, run, codeOf, schema, close } = await startWorld({ nodes: 1 })
+  await cluster.run(cluster.startNewcomer())
+  await run(`create keyspace single ${simple(2)}`)
+  expect(replicasOf(schema(), 'single')).toEqual({ replication_factor: '1' })
+  const added = await cluster.run(cluster.startNewcomer({ add: true }))
+  expect(await codeOf(`create keyspace k ${simple(2)}`)).toBe(CqlErrorCode.config)
+  await cluster.run(cluster.members.change({ add: [cluster.contactPoints[added]!] }))
+  await run(`create keyspace k ${simple(2)}`)
+  expect(replicasOf(schema(), 'k')).toEqual({ replication_factor: '2' })
+  await close()
+})
+
 deepTest(
   'schema service: one node: a drop can be undone, until a new keyspace needs the number',
   async () => {

@@ -22,8 +22,16 @@ export function replicaSettings(
   warn: (message: string) => void,
 ): KeyspaceSettings {
   const machines = machinesOf(map.members.filter(({ phase }) => phase !== 'joined'))
+  const expected = machinesOf(map.members.filter(({ asksShare, isHeld }) => asksShare && !isHeld))
   const lowered = (factor: number): number => {
     if (machines.size > 1 || factor <= 1) return factor
+    // The keyspace would keep its one replica in a cluster that has several nodes a moment later.
+    if ([...expected.keys()].some((machine) => !machines.has(machine))) {
+      throw configError(
+        `The replication factor ${factor} needs nodes that still wait for their share of the ` +
+          'data. Repeat the statement when they have it: see cassio status.',
+      )
+    }
     warn(
       `Your replication factor ${factor} is higher than the number of nodes, so the keyspace has ` +
         '1. Raise it with ALTER KEYSPACE when more nodes have joined.',
