@@ -28,6 +28,11 @@ function sendForm(
   })
 }
 
+function sendContent(cluster: SimulatedCluster, path: string, body: string): Promise<Answer> {
+  const headers = { 'Upload-Offset': '0', 'Content-Type': 'application/offset+octet-stream' }
+  return ask(cluster, 'PATCH', path, { headers, body })
+}
+
 /** Sends a PATCH that announces `length` bytes, with `body`, and does not wait for the answer. */
 async function startPatch(
   cluster: SimulatedCluster,
@@ -183,6 +188,19 @@ describe('http: uploads', () => {
       }
       expect((await ask(cluster, 'DELETE', paths[0]!)).status).toBe(204)
       expect((await ask(cluster, 'DELETE', `/v1/files/${'0'.repeat(64)}`)).status).toBe(404)
+    })
+  })
+
+  test('http uploads: a file is uploaded twice and deleted: no upload is still complete', async () => {
+    await withCluster(three, async (cluster) => {
+      const first = (await begin(cluster, { 'Upload-Length': '1' })).headers.location!
+      await sendContent(cluster, first, 'x')
+      const file = (await ask(cluster, 'POST', '/v1/files', { body: 'x' })).headers.location!
+      await ask(cluster, 'DELETE', file)
+      expect((await ask(cluster, 'HEAD', first)).status).toBe(200)
+      await ask(cluster, 'DELETE', file)
+      expect((await ask(cluster, 'HEAD', first)).status).toBe(404)
+      expect((await sendContent(cluster, first, 'x')).status).toBe(404)
     })
   })
 })

@@ -35,6 +35,19 @@ export function uploadRoutes(services: FileServices): readonly Route[] {
   const { random } = services.services.node.transport
   const kept = new KeptWriters()
 
+  /**
+   * An upload's record may outlive its file. A client that remembers the upload would then report
+   * success without sending the file again, so such an upload counts as absent.
+   * @throws HttpProblem 404.
+   */
+  async function findUpload(id: Buffer): Promise<UploadRecord> {
+    const record = await files.uploads.find(id)
+    if (record === undefined) throw noUpload()
+    const digest = record.file
+    if (digest.length > 0 && !(await files.find({ hash: 'sha256', digest }))) throw noUpload()
+    return record
+  }
+
   const create = route({
     method: 'POST',
     path: '/v1/uploads',
@@ -87,8 +100,7 @@ export function uploadRoutes(services: FileServices): readonly Route[] {
       404: ABSENT,
     },
     async run(exchange) {
-      const record = await files.uploads.find(idIn(exchange))
-      if (record === undefined) throw noUpload()
+      const record = await findUpload(idIn(exchange))
       const { size, file } = record
       const offset = offsetOf(record)
       const key = file.length > 0 ? file.toString('hex') : undefined
@@ -142,8 +154,7 @@ export function uploadRoutes(services: FileServices): readonly Route[] {
   }
 
   async function takeMore(exchange: Exchange, id: Buffer, wanted: number): Promise<Headers> {
-    const record = await files.uploads.find(id)
-    if (record === undefined) throw noUpload()
+    const record = await findUpload(id)
     if (wanted !== record.offset || record.file.length > 0) checkOffset(wanted, offsetOf(record))
     const earlier = kept.take(id)
     // `resume` takes the upload away from any request that is still writing. That is why the offset
