@@ -146,12 +146,7 @@ export class FileWriter {
     const { chunkBytes, terms } = this
     const bytesMax = fileBytesMax(chunkBytes)
     if (this.position + part.length > bytesMax) throw tooLarge(bytesMax)
-    if (terms.size >= 0 && this.position + part.length > terms.size) {
-      throw new CassioError(
-        'CASSIO_INVALID',
-        `more bytes were sent than the ${terms.size} announced`,
-      )
-    }
+    checkAnnounced(this.position + part.length, terms.size)
     const storedBytes = this.known?.offset ?? 0
     for (let at = 0; at < part.length; ) {
       this.chunk ??= this.newChunk()
@@ -399,6 +394,12 @@ function damaged(): CassioError {
 function hashMismatch(sha256: Buffer): CassioError {
   const message = `the file that arrived is not the one announced: its SHA-256 is ${sha256.toString('hex')}`
   return new CassioError('CASSIO_INVALID', message, { advice: 'Send it again.' })
+}
+
+/** @throws CassioError CASSIO_INVALID if `bytes` exceeds the size, which is -1 if unknown. */
+export function checkAnnounced(bytes: number, size: number): void {
+  if (size < 0 || bytes <= size) return
+  throw new CassioError('CASSIO_INVALID', `more bytes were sent than the ${size} announced`)
 }
 
 export function tooLarge(bytesMax: number): CassioError {

@@ -43,7 +43,7 @@ export type {
   RecordChange,
   RemovalReceipt,
 } from './file-store'
-export { FileWriter } from './file-writer'
+export { checkAnnounced, FileWriter } from './file-writer'
 export { checkTerms, Files, type FoundFile, type SweepResult } from './files'
 export { HashListReader } from './hash-lists'
 export { matches, sha256Of } from './hashes'

@@ -203,4 +203,17 @@ describe('http: uploads', () => {
       expect((await sendContent(cluster, first, 'x')).status).toBe(404)
     })
   })
+
+  test('http uploads: a body is longer than the file: none of it is stored', async () => {
+    await withCluster(three, async (cluster) => {
+      const path = (await begin(cluster, { 'Upload-Length': '5' })).headers.location!
+      const wire = await startPatch(cluster, path, { length: 6, body: '01234' })
+      await cluster.advance(50)
+      wire.write(Buffer.from('5'))
+      await wire.untilClosed()
+      expect(wire.text).toMatch(/^HTTP\/1.1 400 .*the 5 announced/s)
+      await cluster.advance(500)
+      expect((await ask(cluster, 'HEAD', path)).headers['upload-offset']).toBe('0')
+    })
+  })
 })

@@ -1,5 +1,6 @@
 import {
   areReplicasFull,
+  checkAnnounced,
   checkTerms,
   FileWriter,
   ID_BYTES,
@@ -156,6 +157,8 @@ export function uploadRoutes(services: FileServices): readonly Route[] {
   async function takeMore(exchange: Exchange, id: Buffer, wanted: number): Promise<Headers> {
     const record = await findUpload(id)
     if (wanted !== record.offset || record.file.length > 0) checkOffset(wanted, offsetOf(record))
+    // The first bytes of a longer body would complete the upload, and become a truncated file.
+    checkAnnounced(wanted + (exchange.bodyBytes ?? 0), record.size)
     const earlier = kept.take(id)
     // `resume` takes the upload away from any request that is still writing. That is why the offset
     // was checked above.
