@@ -100,6 +100,8 @@ describe('http: uploads', () => {
     ['photo.jpg', '', 'image/jpeg'],
     ['notes', '', 'text/plain'],
     ['photo.jpg', 'Content-Type: image/png', 'image/png'],
+    ['photo.jpg', 'Content-Type: image/*', 'image/jpeg'],
+    ['notes', 'Content-Type: */*', 'application/octet-stream'],
   ])('http uploads: a form with %s, and %j of its type: %s', async (name, header, type) => {
     await withCluster(three, async (cluster) => {
       const answer = await sendForm(cluster, name, header, 'x')

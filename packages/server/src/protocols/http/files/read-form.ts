@@ -113,9 +113,11 @@ export async function readForm<Result>(
 /**
  * Returns the media type of a file in a form. The parser reports a missing type as `text/plain`,
  * and Python's `requests` sends files without a type. So for `text/plain` the extension decides.
+ * It also decides for a range of types such as `image/*`, which many Android apps send.
  */
 function typeIn(type: string, name: string): string {
   const { lookup } = require('mrmime') as typeof import('mrmime')
+  if (type.endsWith('/*')) return lookup(name) ?? ''
   return type === 'text/plain' ? (lookup(name) ?? type) : type
 }
 
