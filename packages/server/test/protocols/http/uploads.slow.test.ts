@@ -218,4 +218,18 @@ describe('http: uploads', () => {
       expect((await ask(cluster, 'HEAD', path)).headers['upload-offset']).toBe('0')
     })
   })
+
+  test.each([
+    ['UTF-8', 'text/plain', Buffer.from('café'), 'text/plain; charset=utf-8'],
+    ['UTF-8 in chunks', 'text/plain', Buffer.from('€'.repeat(9_000)), 'text/plain; charset=utf-8'],
+    ['ASCII', 'text/plain', Buffer.from('tea'), 'text/plain'],
+    ['Latin-1', 'text/plain', Buffer.from('café', 'latin1'), 'text/plain'],
+    ['a named charset', 'text/plain; charset=gbk', Buffer.from('é'), 'text/plain; charset=gbk'],
+  ])('http uploads: text in %s: a browser can decode it', async (_, type, body, served) => {
+    await withCluster({ ...three, nodes: 1 }, async (cluster) => {
+      const headers = { 'Content-Type': type }
+      const path = (await ask(cluster, 'POST', '/v1/files', { headers, body })).headers.location!
+      expect((await ask(cluster, 'GET', path)).headers['content-type']).toBe(served)
+    })
+  })
 })

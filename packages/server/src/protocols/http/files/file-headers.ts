@@ -1,3 +1,4 @@
+import { isAscii } from 'node:buffer'
 import type { FoundFile } from '@cassiopeia/files'
 import contentDisposition from 'content-disposition'
 import { etagOf } from '../exchange/conditions'
@@ -44,6 +45,21 @@ export function fileHeaders({ sha256, record }: FoundFile): Headers {
     'Content-Type': type === '' ? BYTES : type,
     ...(isShown && { 'Content-Security-Policy': SHOWN_POLICY }),
     'Content-Disposition': contentDisposition(name === '' ? undefined : name, disposition),
+  }
+}
+
+/**
+ * Returns a Content-Type for plain text that begins with UTF-8 beyond ASCII, and else no header.
+ * Browsers upload text without a charset, and detect other encodings, but not UTF-8.
+ */
+export function charsetHeader({ record }: FoundFile, firstBytes: Buffer): Headers {
+  if (record.type !== 'text/plain' || isAscii(firstBytes)) return {}
+  try {
+    const stream = firstBytes.length < record.size
+    new TextDecoder('utf-8', { fatal: true }).decode(firstBytes, { stream })
+    return { 'Content-Type': 'text/plain; charset=utf-8' }
+  } catch {
+    return {}
   }
 }
 

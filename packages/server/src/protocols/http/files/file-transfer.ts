@@ -9,7 +9,7 @@ import { checkIfMatch, isNotModified } from '../exchange/conditions'
 import type { Exchange } from '../exchange/exchange'
 import { decodePercent, INVALID } from '../exchange/parameters'
 import { type Headers, HttpProblem } from '../exchange/problem'
-import { fileHeaders, partOf } from './file-headers'
+import { charsetHeader, fileHeaders, partOf } from './file-headers'
 import type { FileServices } from './file-services'
 import { isForm, readForm } from './read-form'
 
@@ -102,7 +102,10 @@ export async function sendFile(
   await services.download(file, async (found) => {
     for await (const bytes of services.files.read(found, part.start, part.end)) {
       await exchange.untilMemoryFor(bytes.length)
-      if (!exchange.isAnswered) exchange.begin(part.status, headers)
+      if (!exchange.isAnswered) {
+        const charset = part.status === 200 && charsetHeader(file, bytes)
+        exchange.begin(part.status, { ...headers, ...charset })
+      }
       await exchange.write(bytes)
     }
     if (!exchange.isAnswered) exchange.begin(part.status, headers)
