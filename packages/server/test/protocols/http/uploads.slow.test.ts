@@ -5,6 +5,8 @@ import type { SimulatedCluster } from '../../../src'
 import { type Answer, ask } from './http-client'
 
 const three = { nodes: 3, seed: 'http uploads', node: { valueBytesMax: 4_096 } }
+/** Has memory for two uploads and five downloads. */
+const smallNode = { nodes: 1, seed: 'stalled', node: { totalMemoryBytes: 512 * 1024 * 1024 } }
 const SIZE_MAX = fileBytesMax(4_096)
 
 function begin(
@@ -179,8 +181,7 @@ describe('http: uploads', () => {
   })
 
   test('http uploads: stalled uploads take all slots: one can still be cancelled', async () => {
-    const node = { totalMemoryBytes: 512 * 1024 * 1024 }
-    await withCluster({ nodes: 1, seed: 'stalled', node }, async (cluster) => {
+    await withCluster(smallNode, async (cluster) => {
       const paths: string[] = []
       for (;;) {
         const { status, headers } = await begin(cluster, { 'Upload-Length': '1000' })
@@ -230,6 +231,37 @@ describe('http: uploads', () => {
       const headers = { 'Content-Type': type }
       const path = (await ask(cluster, 'POST', '/v1/files', { headers, body })).headers.location!
       expect((await ask(cluster, 'GET', path)).headers['content-type']).toBe(served)
+    })
+  })
+
+  test('http uploads: more transfers than a node has slots: they wait for their turn', async () => {
+    await withCluster(smallNode, async (cluster) => {
+      const statusesOf = async (send: (index: number) => Promise<Answer>) => {
+        const answers = await Promise.all(Array.from({ length: 8 }, (_, index) => send(index)))
+        return [...new Set(answers.map(({ status }) => status))]
+      }
+      const post = (body: string) => ask(cluster, 'POST', '/v1/files', { body })
+      expect(await statusesOf((index) => post(String(index)))).toEqual([201])
+      const path = (await post('x'.repeat(1_100_000))).headers.location!
+      const headers = { Range: 'bytes=0-9' }
+      expect(await statusesOf(() => ask(cluster, 'GET', path, { headers }))).toEqual([206])
+    })
+  })
+
+  test('http uploads: a caller leaves while it waits for a slot: nothing is stored', async () => {
+    await withCluster(smallNode, async (cluster) => {
+      const create = async () => (await begin(cluster, { 'Upload-Length': '2' })).headers.location!
+      const paths = [await create(), await create(), await create()]
+      const wires: WireClient[] = []
+      for (const path of paths) {
+        wires.push(await startPatch(cluster, path, { length: 2, body: 'x' }))
+        await cluster.advance(100)
+      }
+      for (const wire of wires.reverse()) {
+        wire.destroy()
+        await cluster.advance(100)
+      }
+      expect((await ask(cluster, 'HEAD', paths[2]!)).headers['upload-offset']).toBe('0')
     })
   })
 })

@@ -41,7 +41,7 @@ export function receiveFile(
       throw error
     }
   }
-  return services.upload(() => {
+  return services.upload(exchange, () => {
     if (isForm(exchange)) return readForm(exchange, ({ parts, ...terms }) => take(terms, parts))
     const type = exchange.header('content-type') ?? ''
     services.files.checkSize(exchange.bodyBytes ?? 0)
@@ -99,7 +99,7 @@ export async function sendFile(
     exchange.send(part.status, headers)
     return
   }
-  await services.download(file, async (found) => {
+  await services.download(exchange, file, async (found) => {
     for await (const bytes of services.files.read(found, part.start, part.end)) {
       await exchange.untilMemoryFor(bytes.length)
       if (!exchange.isAnswered) {

@@ -74,10 +74,12 @@ export function uploadRoutes(services: FileServices): readonly Route[] {
       const id = random.bytes(ID_BYTES)
       const metadata = exchange.header('upload-metadata') ?? ''
       const writer = files.writer({ name, type, size, metadata }, id)
-      await services.upload(() => writer.open())
+      await services.upload(exchange, () => writer.open())
       // An empty file is complete now.
       const end =
-        size === 0 ? completedHeaders(0, (await services.upload(() => writer.finish())).sha256) : {}
+        size === 0
+          ? completedHeaders(0, (await services.upload(exchange, () => writer.finish())).sha256)
+          : {}
       exchange.send(201, { ...end, Location: `/v1/uploads/${id.toString('hex')}` })
     },
   })
@@ -151,7 +153,7 @@ export function uploadRoutes(services: FileServices): readonly Route[] {
     }
     const id = idIn(exchange)
     const wanted = numberIn(exchange, 'upload-offset')
-    exchange.send(204, await services.upload(() => takeMore(exchange, id, wanted)))
+    exchange.send(204, await services.upload(exchange, () => takeMore(exchange, id, wanted)))
   }
 
   async function takeMore(exchange: Exchange, id: Buffer, wanted: number): Promise<Headers> {
