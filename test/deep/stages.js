@@ -170,13 +170,15 @@ const upgrade = {
   unit: 'steps',
   count: linesLike(/^passed: /),
   jobs: () =>
-    Object.entries({ direct: [], trial: ['--trial', '--datacenters'] }).map(([name, flags]) => ({
-      name,
-      command: () => ({
-        args: ['test/deep/upgrade/run.js', ...flags],
-        env: { CASSIO_TEST_DEEP: '1' },
+    Object.entries({ direct: [], trial: ['--trial', '--datacenters'], lanes: ['--lanes'] }).map(
+      ([name, flags]) => ({
+        name,
+        command: () => ({
+          args: ['test/deep/upgrade/run.js', ...flags],
+          env: { CASSIO_TEST_DEEP: '1' },
+        }),
       }),
-    })),
+    ),
 }
 
 /** Every feature is tried on real machines of two lanes. */

@@ -270,6 +270,8 @@ export interface ClusterPlan {
   readonly flags?: readonly string[]
   /** Default: `PARTITION_BITS`. */
   readonly partitionBits?: number
+  /** Above 1, each node is a machine with this many lanes, which take the ports after its own. */
+  readonly cores?: number
   /** What the node on a port is known as; its own address by default. */
   readonly advertise?: (port: number) => Promise<string>
 }
@@ -290,16 +292,19 @@ export class Cluster {
       rf = 3,
       flags = [],
       partitionBits = PARTITION_BITS,
+      cores = 1,
       advertise,
     }: ClusterPlan = {},
     secret?: Secret,
   ): Promise<Cluster> {
     const directory = await cleanup.directory()
-    const base = await freePorts(count)
-    const ports = Array.from({ length: count }, (_, i) => base + i)
+    const portsEach = cores > 1 ? 1 + cores : 1
+    const base = await freePorts(count * portsEach)
+    const ports = Array.from({ length: count }, (_, i) => base + i * portsEach)
     const addresses: string[] = []
     for (const port of ports) addresses.push((await advertise?.(port)) ?? `${LOCAL_HOST}:${port}`)
     const all = ['--rf', String(rf), '--partition-bits', String(partitionBits), ...flags]
+    if (cores > 1) all.push('--cores', String(cores))
     if (secret !== undefined) all.push('--secret-file', secret.file)
     const nodes = ports.map((port, i) => {
       const address = addresses[i]!

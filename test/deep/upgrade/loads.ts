@@ -58,6 +58,23 @@ async function plainKeys({ client, cleanup }: Site): Promise<Load> {
   }
 }
 
+/** The versions differ in how they protect a write at ONE that replaces the result of a round. */
+async function writesAtOne({ client }: Site): Promise<Load> {
+  const prefix = 'one/'
+  return {
+    name: 'writes at ONE, each after a conditional write',
+    pauseMs: USUAL_MS,
+    async write(n) {
+      await client.set(`${prefix}${n}`, 'claimed', { ifAbsent: true })
+      await client.set(`${prefix}${n}`, n, { consistency: 'ONE' })
+    },
+    async read(site) {
+      const entries = await all(site.client.scan({ prefix, consistency: 'ALL' }))
+      return entries.flatMap(({ key, value }) => (key === `${prefix}${value}` ? Number(value) : []))
+    },
+  }
+}
+
 /** The keyspace gives these keys their time to live. */
 async function expiringKeys(site: Site): Promise<Load> {
   const { access } = site.client
@@ -249,6 +266,6 @@ async function http(site: Site): Promise<Load> {
 }
 
 export const LOADS: readonly ((site: Site) => Promise<Load>)[] = [
-  ...[plainKeys, expiringKeys, counter, transactions, locks, leasedKeys],
+  ...[plainKeys, writesAtOne, expiringKeys, counter, transactions, locks, leasedKeys],
   ...[sql, files, redisMulti, bullmq, http],
 ]

@@ -2,10 +2,11 @@
  * Upgrades three real nodes from the last release to this build, under load, by the steps of
  * docs/operating/upgrades.md. It needs `npm run build`, and takes some minutes.
  *
- *   node test/deep/upgrade/run.js [--trial] [--datacenters] [--release DIRECTORY]
+ *   node test/deep/upgrade/run.js [--trial] [--datacenters] [--lanes] [--release DIRECTORY]
  *
  *   --trial        holds the feature level first, goes back to the release, and upgrades again
  *   --datacenters  puts one of the nodes into a second datacenter
+ *   --lanes        gives each machine two lanes
  *   --release      a built checkout of the release; also CASSIO_TEST_RELEASE. Without it, the
  *                  release is built from git once, and kept in the cache directory
  */
@@ -44,7 +45,7 @@ function build(commit) {
 async function main() {
   const flag = { type: 'boolean', default: false }
   const { values } = parseArgs({
-    options: { trial: flag, datacenters: flag, release: { type: 'string' } },
+    options: { trial: flag, datacenters: flag, lanes: flag, release: { type: 'string' } },
   })
   const resolveAsNode = Module._resolveFilename
   require('../../sim/load-typescript')
@@ -73,6 +74,7 @@ async function main() {
     release: { checkout, commit, level: RELEASE_LEVELS[commit] },
     isTrial: values.trial,
     hasDatacenters: values.datacenters,
+    cores: values.lanes ? 2 : 1,
   })
 }
 

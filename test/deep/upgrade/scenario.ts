@@ -33,6 +33,7 @@ export interface Settings {
   readonly release: { readonly checkout: string; readonly commit: string; readonly level: number }
   readonly isTrial: boolean
   readonly hasDatacenters: boolean
+  readonly cores: number
 }
 
 class Scenario {
@@ -89,7 +90,7 @@ class Scenario {
   }
 
   private async found(): Promise<void> {
-    const { release, hasDatacenters } = this.settings
+    const { release, hasDatacenters, cores } = this.settings
     const { stderr } = spawnSync(process.execPath, [this.release.program, '--version'])
     assert.match(String(stderr), new RegExp(`commit ${release.commit}`))
     this.directory = await this.cleanup.directory()
@@ -101,7 +102,7 @@ class Scenario {
       ...(this.hasBucket ? ['--files', 's3://acme/files'] : []),
       ...(hasDatacenters ? ['--replicas', 'dc1=2,dc2=1', '--home', 'dc1,dc2'] : []),
     ]
-    this.cluster = await Cluster.plan(this.cleanup, { flags }, await this.secret('secret'))
+    this.cluster = await Cluster.plan(this.cleanup, { flags, cores }, await this.secret('secret'))
     this.cleanup.add(() => this.programs.run())
     for (const node of this.cluster.nodes) node.program = this.release.program
     if (hasDatacenters) this.cluster.nodes[2]!.variables = { CASSIO_DATACENTER: 'dc2' }
@@ -109,6 +110,11 @@ class Scenario {
     this.old = await Site.open(this.cluster, this.release, this.programs)
     this.present = await Site.open(this.cluster, PRESENT, this.programs)
     await this.expectLevel(release.level)
+    await until('all lanes have their shares', async () => {
+      const { client } = this.old
+      const [{ members }, { move }] = [await client.status(), await client.members()]
+      return !move && members.filter(({ role }) => role === 'normal').length === 3 * cores
+    })
   }
 
   private async fill(): Promise<void> {
@@ -164,21 +170,30 @@ class Scenario {
   private async tryAndGoBack(): Promise<void> {
     const { level } = this.settings.release
     const limit = ['--feature-level-max', `${level}`]
-    const restartAll = async (version: Version, flags: string[]) => {
-      for (const node of this.cluster.nodes) await exchange(node, version, flags)
+    const restartAll = async (flags: string[]) => {
+      for (const node of this.cluster.nodes) await exchange(node, PRESENT, flags)
     }
     await step(`all nodes are upgraded, and hold the level ${level}`, async () => {
-      await restartAll(PRESENT, limit)
+      await restartAll(limit)
       await this.check(this.present)
       await this.expectLevel(level)
       await this.expectHeldBack()
     })
     await step('all nodes go back to the release', async () => {
-      await restartAll(this.release, [])
+      for (const node of this.cluster.nodes) {
+        await until(`${node.address} keeps no hints`, async () => {
+          assert.match(
+            await this.present.cassio('status', '--contact', node.address),
+            /no hints kept/,
+          )
+          return true
+        })
+        await exchange(node, this.release)
+      }
       await this.check(this.old)
     })
-    await step('all nodes are upgraded again', () => restartAll(PRESENT, limit))
-    await step('all nodes restart without the limit', () => restartAll(PRESENT, []))
+    await step('all nodes are upgraded again', () => restartAll(limit))
+    await step('all nodes restart without the limit', () => restartAll([]))
   }
 
   private async useNewFeatures(): Promise<void> {

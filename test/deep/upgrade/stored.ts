@@ -155,6 +155,27 @@ async function users(site: Site): Promise<Check> {
   }
 }
 
+/** A user has its grants through two roles, and has lost those of a third. */
+async function roles(site: Site): Promise<Check> {
+  const password = 'the password of the clerk'
+  await site.cassio(
+    'cql',
+    `CREATE ROLE readers; CREATE ROLE staff; CREATE ROLE writers;
+     CREATE ROLE clerk WITH LOGIN = true AND PASSWORD = '${password}';
+     GRANT readers TO staff; GRANT staff TO clerk; GRANT writers TO clerk`,
+  )
+  await site.cassio('grant', 'readers', 'read', 'stored/')
+  await site.cassio('grant', 'writers', 'write', 'stored/')
+  await site.cassio('cql', 'REVOKE writers FROM clerk')
+  return async (from) => {
+    const client = from.newClient({ user: 'clerk', password })
+    await client.connect()
+    assert.equal(await client.get('stored/command'), 'typed')
+    await assert.rejects(client.set('stored/command', 'no'), { code: 'CASSIO_FORBIDDEN' })
+    await client.disconnect()
+  }
+}
+
 async function coordination({ client }: Site): Promise<Check> {
   await client.coordination.once('once/report', () => 'first')
   await client.coordination.gate('gate/open').open()
@@ -181,5 +202,6 @@ export const STORED: readonly ((site: Site) => Promise<Check>)[] = [
   tables,
   largeFile,
   users,
+  roles,
   coordination,
 ]
