@@ -10,7 +10,7 @@ import { randomBytes } from 'node:crypto'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { FEATURE_LEVEL_MAX } from '@cassiopeia/protocol'
+import { FEATURE_LEVEL_MAX, parseAddress } from '@cassiopeia/protocol'
 import { startSeaweed } from '../../buckets/seaweed'
 import { releasedCaller } from '../../formats/mixed-cluster'
 import { type Child, Cluster, type NodeProcess, type Secret } from '../../integration/processes'
@@ -304,7 +304,10 @@ class Scenario {
     // A leader that runs the release does not know the setting.
     assert.match(stderr, /feature level 9|no field 'removeDeadAfterMs'/)
     const status = await this.present.cassio('status')
-    assert.match(status, new RegExp(`held back:(\\n.*)*\\n +${last!.address} `))
+    // Lanes are listed by their own ports, which follow that of their machine.
+    const { host, port } = parseAddress(last!.address)
+    const member = `${host}:${this.settings.cores > 1 ? port + 1 : port}`
+    assert.match(status, new RegExp(`held back:(\\n.*)*\\n +${member} `))
   }
 
   private async untilNextPoint(): Promise<void> {
