@@ -282,7 +282,7 @@ deepTest('benchmarks: versions, small: each turn has a figure for both clusters'
   const turns = Array(2).fill([expect.any(Number), expect.any(Number)])
   const atomic = ['increment', 'transaction'].flatMap((name) => [name, `${name}, one at a time`])
   const works = [
-    ...['set', 'get', ...atomic].map((name) => `sdk: ${name}`),
+    ...['set', 'get', 'set at ONE', 'get at ONE', ...atomic].map((name) => `sdk: ${name}`),
     'bullmq: job',
     'sql: row of an import',
   ]
