@@ -183,7 +183,7 @@ class Scenario {
       for (const node of this.cluster.nodes) {
         await until(`${node.address} keeps no hints`, async () => {
           assert.match(
-            await this.present.cassio('status', '--contact', node.address),
+            await this.present.cassio('status', '--verbose', '--contact', node.address),
             /no hints kept/,
           )
           return true
