@@ -99,6 +99,13 @@ export const CLOCK_BUGS: readonly PlantedBug[] = [
     plant: () => replace(Stamper, 'mayClose', () => () => true),
   },
   {
+    rig: 'tests',
+    name: 'a write at ONE is stamped at the end of an outdated reservation',
+    suites: ['packages/kv/test/replication/coordinator/outdated-stamps'],
+    tests: 'its node lacks an earlier write',
+    plant: () => replace(Stamper, 'reaches', () => () => true),
+  },
+  {
     name: 'requests are executed after their deadline when a stopped node goes on',
     needs: ['pause'],
     seedsMax: 400,

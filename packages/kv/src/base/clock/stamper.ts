@@ -217,6 +217,14 @@ export class Stamper {
     return false
   }
 
+  /**
+   * Whether stamps can reach this time of the wall clock. After a stall of the disk or the process,
+   * they stay at the end of the old reservation until the next one is granted.
+   */
+  reaches(wallMs: number): boolean {
+    return this.clock.isReserved(this.slewedAt(wallMs))
+  }
+
   /** Calls `run` once the next reservation is granted, or when none can be granted for now. */
   whenReady(run: () => void): void {
     this.waiting.push(run)

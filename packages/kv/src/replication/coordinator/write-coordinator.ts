@@ -453,7 +453,12 @@ export class WriteCoordinator implements WriteSink {
     }
     const isStalled =
       ports.buggify?.('write.without-stamp') === true && this.conflicts.mayHandOver(write)
-    if (!isStalled && stamper.stamp(write.cell, write.stampAt, ports.time.wallMs)) {
+    // A quorum would report an outdated stamp. Fewer replicas may lack the earlier write, and then
+    // acknowledge a cell that loses to it. So the stamp must not be older than the write's arrival.
+    const { wallMs, nowMs } = ports.time
+    const isCurrent =
+      write.core.isLinearizable || stamper.reaches(wallMs - (nowMs - write.startedMs))
+    if (!isStalled && isCurrent && stamper.stamp(write.cell, write.stampAt, wallMs)) {
       if (!write.core.isLinearizable) markByLevel(write)
       const joinsRounds =
         write.core.isLinearizable && this.conflicted.has(write.hash, ports.time.nowMs)
