@@ -202,7 +202,11 @@ deepTest(
     await cluster.run(Promise.all(far))
     expect(counters.overloads).toBe(0)
     expect(counters.hintsDropped).toBeGreaterThan(0)
-    await setAll(door, keysOf(100), 'v'.repeat(1_000))
+    // A larger burst would leave hints for the slowest local replica too.
+    for (let i = 0; i < 10; i += 1) await setAll(door, keysOf(10), 'v'.repeat(1_000))
+    const { peers } = cluster.node(WEST).reports.status().hints
+    expect(peers).toMatchObject([{ address: 'datacenter east' }])
+    expect(peers[0]!.bytes).toBeGreaterThan(0.7 * limits.hintBytesMax)
     cluster.kill(WEST + 1)
     await setAll(door, ['near'], 'value')
     await cluster.run(() => cluster.restart(WEST + 1))
