@@ -1,5 +1,10 @@
 import type { CassioError } from '@cassiopeia/client'
-import { type ClusterMap, type ClusterMember, machineAddress } from '@cassiopeia/protocol'
+import {
+  type ClusterMap,
+  type ClusterMember,
+  machineAddress,
+  machinesOf,
+} from '@cassiopeia/protocol'
 import { type LanePlan, planLanes } from '../../../packages/kv/src/cluster/members/plan-lanes'
 import type { LaneCluster } from '../../../packages/kv/test/lanes/lane-cluster'
 import { type LaneKind, type MemberChange, type MemberKind, nodeName } from '../faults'
@@ -153,9 +158,11 @@ export class LaneOperator extends Operator {
     this.boot(at, cores)
     await this.untilListed(at)
     const shares = () => this.membersOf(at).filter(({ phase }) => phase === undefined).length
-    if (isAdded) {
-      await this.wish({ add: [this.lanes.contactPoints[at]!] }, () => [0, cores].includes(shares()))
-    }
+    // A wiped machine may return as a new one. Its replacement gives it the share, and would be
+    // refused after an add.
+    const isReplacing = () => machinesOf(this.membersOf(at)).size > 1
+    const isDone = () => isReplacing() || [0, cores].includes(shares())
+    if (isAdded) await this.wish({ add: [this.lanes.contactPoints[at]!] }, isDone)
     this.switching.delete(at)
     if (cores > 1) return
     await this.until(() => this.healed || this.planOf(at).start.length === 1)
