@@ -128,7 +128,12 @@ export class SelfRepair {
 
   findings(node: string): Finding[] {
     const message = this.progress
-    const advice = `The repair needs all other replicas. Check the disk. If another replica is damaged too, not yet repaired after accept-damage, or lost for good, each damaged node waits for you. ${this.parts.check.acceptAdvice}`
+    const { check } = this.parts
+    // Another acceptance would change nothing.
+    const isAccepted = check.record.areVotesAccepted === true && !this.has('replicas')
+    const advice = isAccepted
+      ? 'The damage is accepted. The repair waits until most voters answer, and their logs say what they need.'
+      : `The repair needs all other replicas. Check the disk. If another replica is damaged too, not yet repaired after accept-damage, or lost for good, each damaged node waits for you. ${check.acceptAdvice}`
     return message === undefined ? [] : [{ kind: 'data-damaged', node, message, advice }]
   }
 
