@@ -72,6 +72,8 @@ deepTest(
         // That gap stands for an overwritten value, so the latest one must still come.
         if (!UNPROVEN.test(reason)) await set()
       })
+      // The stop of an earlier version disconnects subscribers, so this waits for the new connection.
+      await subscriber.subscribe('news')
       expect(await publisher.publish('news', value)).toBe(1)
       expect((await messages.next()).value).toEqual(['news', value])
       return cursor

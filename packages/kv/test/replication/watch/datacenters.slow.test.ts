@@ -242,10 +242,17 @@ describe('watches in datacenters', () => {
             expect(await ids()).toBe(id)
           }
         })
-        const subscriber = await RespClient.dial(cluster, node)
-        await cluster.run(subscriber.ask('SUBSCRIBE', '__keyevent@0__:set'))
+        const subscribe = async () => {
+          const redis = await RespClient.dial(cluster, node)
+          await cluster.run(redis.ask('SUBSCRIBE', '__keyevent@0__:set'))
+          return redis
+        }
+        const earlier = await subscribe()
         cluster.cutDatacenter('west')
         await cluster.advance(15_000)
+        // It may have missed messages of the other side.
+        expect(earlier.closed).toBe(true)
+        const subscriber = await subscribe()
         await cluster.run(west.set('w', 1, LOCAL))
         expect(await cluster.run(subscriber.next())).toEqual(['message', '__keyevent@0__:set', 'w'])
         const { staleMs } = await cluster.run(west.sql.queryValues('SELECT id FROM items'))
