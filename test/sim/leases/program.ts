@@ -125,9 +125,10 @@ export class Program {
     const { contactPoints } = this.cluster
     const id = `${this.run!.id}-hasty-${this.history.runs.length}`
     this.isHasty = false
-    // With the usual time limit, the node would drop the slow write.
+    // With the usual time limits, the node would drop the slow write.
     const { ports } = this.process
-    const client = new CassioClient({ contactPoints, ports, timeoutMs: 20_000, ...this.place })
+    const limits = { timeoutMs: 20_000, attemptTimeoutMs: 20_000 }
+    const client = new CassioClient({ contactPoints, ports, ...limits, ...this.place })
     await client.connect()
     await client.set(SLOW_PREFIX + id, 'other')
     const lease = await client.lease(`hasty/${id}`, { ttlMs: this.ttlMs })
