@@ -153,7 +153,8 @@ deepTest.each<Stall>([
   await fill()
   await fill()
   await damage()
-  await cluster.advance(400_000)
+  // Moves that cannot end are begun for three minutes, and each counts as progress.
+  await cluster.advance(500_000)
   const stalled = await problemsOf(0, 'rebuild-stalled')
   expect(stalled).not.toEqual([])
   for (const { node: address, advice } of stalled) {
