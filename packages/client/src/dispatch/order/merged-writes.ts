@@ -17,6 +17,8 @@ import type { Operation } from '../operation'
  */
 
 const TAG_DIGITS = 16
+/** The up to 64 operations of a Paxos round have consecutive tags, which `lowered` must skip. */
+const TAG_STEP = 64
 
 /** Whether a later call of the same kind leaves no trace of this one. */
 export function isReplaceable(body: Body): boolean {
@@ -71,6 +73,6 @@ function levelOf({ body, askedLevel }: Operation): unknown {
  * would pass `ifStamp` although the key has another value.
  */
 function lowered(stamp: string, by: number): string {
-  const tag = BigInt.asUintN(64, BigInt(`0x${stamp.slice(-TAG_DIGITS)}`) - BigInt(by))
+  const tag = BigInt.asUintN(64, BigInt(`0x${stamp.slice(-TAG_DIGITS)}`) - BigInt(by * TAG_STEP))
   return stamp.slice(0, -TAG_DIGITS) + tag.toString(16).padStart(TAG_DIGITS, '0')
 }
