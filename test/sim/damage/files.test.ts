@@ -25,7 +25,13 @@ const KINDS: Readonly<Record<string, 'replicas' | 'blocks' | 'votes' | 'its id' 
   LOCK: '',
 }
 
-const IN_CI = ['commit-log/N.log truncate', 'raft older', 'cluster-map flip', 'identity delete']
+const IN_CI = [
+  'commit-log/N.log truncate',
+  'raft older',
+  'cluster-map flip',
+  'identity delete',
+  'tables/N.values delete',
+]
 
 const kindOf = (path: string) =>
   path

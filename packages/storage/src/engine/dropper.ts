@@ -62,6 +62,9 @@ export class PartitionDropper {
 
   /** Returns the given partitions that have cells, or all of them if a table is damaged. */
   private async held(partitions: readonly number[]): Promise<readonly number[]> {
+    // Known damage ends only when all partitions in its reach are dropped, even the empty ones. The
+    // scan need not meet that damage, for example if a value file is missing.
+    if (this.parts.tables.damage.tables.size > 0) return partitions
     const held: number[] = []
     try {
       await this.parts.scanRange({ partitions, withoutValues: true }, (_cell, _at, partition) => {
