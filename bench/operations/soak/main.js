@@ -4,8 +4,9 @@
  * The third runs throughout, so that a slow leak shows (memory.js).
  *
  *   npm run bench -- soak [--small] [--minutes 60] [--periods 6] [--only bullmq,sql]
- *     [--cores 1] [--repository DIRECTORY] [--out bench/results/soak] [--json]
+ *     [--cores 1] [--lane-mib 1024] [--repository DIRECTORY] [--out bench/results/soak] [--json]
  *
+ * --lane-mib: the total memory of each lane. The budgets of a small node fill sooner.
  * --repository: runs the nodes and backups of another built checkout, under this one's load.
  *
  * Latency counts from when a call was due. The slowest hundredth of a period's calls lasts about as
@@ -48,14 +49,18 @@ const values = readFlags({
   periods: { type: 'string' },
   only: { type: 'string' },
   cores: { type: 'string' },
+  'lane-mib': { type: 'string' },
 })
 const cores = Number(values.cores ?? 1)
-/** Each lane has the memory that docs/operating/sizing.md begins with. */
-const NODE_FLAGS = ['--total-memory-bytes', `${cores}GiB`]
+/** The default is the memory that docs/operating/sizing.md begins with. */
+const laneMiB = Number(values['lane-mib'] ?? 1_024)
+const NODE_FLAGS = ['--total-memory-bytes', `${cores * laneMiB}MiB`]
+// A small node would start a child with this variable, which the heap probe could not reach.
+if (laneMiB < 1_024) process.env.MALLOC_MMAP_THRESHOLD_ = '131072'
 if (cores > 1) NODE_FLAGS.push('--cores', `${cores}`)
 const periodCount = Number(values.periods ?? (values.small ? 1 : 6))
 const periodMs = (Number(values.minutes ?? (values.small ? 0.03 : 60)) * 60_000) / periodCount
-const COMMAND = ['minutes', 'periods', 'only', 'cores']
+const COMMAND = ['minutes', 'periods', 'only', 'cores', 'lane-mib']
   .filter((flag) => values[flag] !== undefined)
   .reduce((command, flag) => `${command} --${flag} ${values[flag]}`, 'npm run bench -- soak')
 
