@@ -32,9 +32,11 @@ describe('views', () => {
     'a scan waits for the disk: a snapshot misses the writes meanwhile',
     {},
     async (world) => {
-      const { store, write } = world
+      const { store, write, node } = world
       await write(cellsOf(numbers(4_000), 1, 'x'.repeat(500)))
       await store.flush()
+      // The write must end before the scan does, even if its sync stalls.
+      node.disk.faults.readDelayMs = 200
       for (const isSnapshot of [false, true]) {
         const ms = isSnapshot ? 4 : 2
         await write(cellsOf([0, 3_998, 3_999], ms, 'old'))
