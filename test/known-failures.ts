@@ -124,16 +124,6 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
       'keeps its share of `inFlightBytesMax` meanwhile, which is 1 MiB before the first answer. A ' +
       'cure must tell such a read from one at an overloaded node, which the window has to hold back.',
   },
-  {
-    file: 'packages/kv/test/node/rolling-stop.slow.test.ts',
-    test: 'stop: the nodes of a wide home restart in turn: no transaction fails',
-    seed: 2,
-    symptom: /the connection was lost/,
-    cause:
-      'A node restarts within 20 ms of its stop, which only a simulated one can. Another node ' +
-      'connects again and forwards a transaction. It loses that link 18 ms later, so the outcome ' +
-      'is unknown. Why the new link closes is not traced.',
-  },
 ]
 
 export function knownFailuresOf(test: string): KnownFailure[] {

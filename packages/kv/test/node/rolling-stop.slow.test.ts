@@ -48,7 +48,7 @@ async function restartInTurn(
   })
 }
 
-testSeeds(TITLE, byTier(1, 10), (seed) =>
+testSeeds(TITLE, byTier(2, 10), (seed) =>
   restartInTurn(seed, (cluster, node) => cluster.run(cluster.node(node).close())),
 )
 

@@ -269,8 +269,9 @@ export class GossipService {
       this.peerReadiness.onReport(nodeId, heartbeat === undefined ? listed : usesSeat(heartbeat))
     }
     if (core.stateOf(nodeId)?.generation !== before) this.clearSuspicion(nodeId)
-    // A goodbye may arrive after the peer has restarted, so each heartbeat sets the flag anew.
-    if (peer?.isUsable === true && typeof epoch === 'number') peer.isLeaving = leaving === true
+    // Around a restart, the heartbeat and the open link may belong to different processes.
+    const isLinked = peer?.open ? peer.generation === sender.generation : peer?.isResting
+    if (isLinked && typeof epoch === 'number') peer!.isLeaving = leaving === true
     this.namedNode.onReport(nodeId, named)
     if (peer?.open === true && answer !== undefined)
       peer.link!.sendPacked(MessageType.GOSSIP, answer)
