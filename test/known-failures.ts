@@ -87,9 +87,9 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
     seed: 743296702,
     symptom: /slow-node-felt: sdk atomic: hot key: \d+ of/,
     cause:
-      'Two of five nodes are a few milliseconds away, and a hot key takes up to 41 ms where 19 are ' +
-      'allowed. The likely cause, not confirmed: the delay is near the limit of a slow leader, so ' +
-      'nodes differ on it, and a key whose rounds conflict goes back to its first replica.',
+      'Two of five nodes are a few milliseconds away. Nodes differ on whether they are too slow ' +
+      'to lead, so rounds of a hot key conflict. `Forwarder.isPassedOver` then ignores delays, ' +
+      'and the key goes back to its distant first replica: a quarter of its calls exceed 20 ms.',
   },
   {
     file: 'test/sim/slow-nodes/transfers.test.ts',
@@ -109,9 +109,9 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
     isStaged: true,
     symptom: /between nodes.*: conditional set.*CASSIO_TIMEOUT.*no success within/,
     cause:
-      'The attempts of a large conditional write are too short for the links between nodes. The ' +
-      'likely cause, not confirmed: each leaves its copies of the value queued on those links, so ' +
-      'later attempts wait behind them. A cure must drop the messages of an attempt that has ended.',
+      'A node forwards a large conditional write with half of the time that is left, and sends ' +
+      'it again with half of the rest (`Forwarder.askUntilSilent`). On a slow link each copy ' +
+      'arrives after its deadline, and delays the next. A cure must not send the value again.',
   },
   {
     file: 'test/sim/slow-nodes/transfers.test.ts',
