@@ -124,6 +124,17 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
       'keeps its share of `inFlightBytesMax` meanwhile, which is 1 MiB before the first answer. A ' +
       'cure must tell such a read from one at an overloaded node, which the window has to hold back.',
   },
+  {
+    file: 'packages/tables/test/cql/drained-node.slow.test.ts',
+    test: 'drain: clients of all protocols write: no request fails',
+    seed: 422312226,
+    isStaged: true,
+    symptom: /Array \[\s+\+ +"CQL: CqlConnectionError: [^"]*it has hung up",\s+\+ \]/,
+    cause:
+      'A stopping node closes a CQL connection after 20 ms of silence. A driver that ignores the ' +
+      'event DOWN may send a request just then, and cannot know that it never ran. The protocol ' +
+      'has no goodbye that would say so.',
+  },
 ]
 
 export function knownFailuresOf(test: string): KnownFailure[] {
