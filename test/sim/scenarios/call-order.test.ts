@@ -215,7 +215,8 @@ scenario('an import repeats keys, within and across batches: the last entries st
 scenario('a node with a fast clock keeps a failed write: a later commit stays', async () => {
   cluster.skewClock(0, 400)
   const outcomes = new Set<string>()
-  for (const i of range(9)) {
+  // Replicas take turns, so it may take many keys until node 0 has coordinated a write.
+  for (let i = 0; i < 9 || (i < 60 && !outcomes.has('unknown')); i += 1) {
     // The client avoids a node for some seconds after its pause.
     await sleep(12_000)
     cluster.partition([[0], [1, 2]])

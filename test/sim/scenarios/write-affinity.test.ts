@@ -20,6 +20,8 @@ test('write affinity: clients write the same keys: conflicts end, and a paused n
     return onConflict.mock.calls.length
   }
   const before = await conflictsOf(40)
+  // The first phase alone may leave a node just below the limit of `Contention`.
+  await conflictsOf(40)
   await cluster.advance(1_100)
   expect(await conflictsOf(40)).toBeLessThan(before / 10)
   cluster.pause(0)

@@ -1,4 +1,5 @@
 import { CassioClient } from '@cassiopeia/client'
+import { insideOf } from '../../../../../test/inside'
 import { seeds } from '../../../../../test/seed'
 import { deepOnly, deepTest } from '../../../../../test/tiers'
 import { certified, FILES, OWN_CA, underLoad, writeFiles } from '../../base/transport/tls-support'
@@ -22,7 +23,8 @@ describe('a login ends, and the credentials are fixed', () => {
       const ends: string[] = []
       client.on('loginEnded', ({ error }) => void ends.push(error.message))
       // The answer waits for the paused member's confirmation.
-      cluster.pause(1)
+      const paused = insideOf(cluster.node(1)).membership.changes.authority.isLeader ? 2 : 1
+      cluster.pause(paused)
       let password: string | undefined
       const change = client.access.setPassword('web', { revokeTokens: true }).then((answer) => {
         password = answer.password
@@ -31,7 +33,7 @@ describe('a login ends, and the credentials are fixed', () => {
       const refused = await cluster.run(failure(client.set('k0', 1)))
       expect([refused.code, password]).toEqual(['CASSIO_UNAUTHORIZED', undefined])
       await cluster.run(change)
-      cluster.resume(1)
+      cluster.resume(paused)
       await cluster.advance(3_000)
       expect(ends).toEqual(['the token was revoked'])
       await stage.connect({ user: 'web', password })
