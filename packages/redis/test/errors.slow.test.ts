@@ -118,10 +118,11 @@ describe('resp: errors', () => {
         { nodes: 3, seed: 2, node: { partitionBits: byTier(10, 12) } },
         async (cluster) => {
           const answers = new Set<string>()
-          // The nodes are lost later and later, until the request has ended before.
-          const stepsMax = () => (answers.has('done') ? 6 : 20)
-          for (let afterMs = stepMs; afterMs <= stepsMax() * stepMs; afterMs += stepMs) {
-            const client = await RespClient.dial(cluster, 0, `client-${afterMs}`)
+          // The nodes are lost later and later, until the request has ended before. If no loss has
+          // hit its middle by then, the search begins again.
+          const isCovered = () => answers.has('done') && answers.has('ERR')
+          for (let step = 0, afterMs = stepMs; step < (isCovered() ? 6 : 60); step += 1) {
+            const client = await RespClient.dial(cluster, 0, `client-${step}`)
             await cluster.run(client.ask('DEL', 'n', 'm'))
             for (const request of requests.slice(0, -1)) await cluster.run(client.ask(...request))
             const asked = client.ask(...requests.at(-1)!)
@@ -135,6 +136,7 @@ describe('resp: errors', () => {
             const found = await cluster.run(client.ask('GET', 'n'))
             expect([afterMs, isRepeated && found]).toEqual([afterMs, isRepeated && null])
             answers.add(answer instanceof Error ? answer.message.split(' ', 1)[0]! : 'done')
+            afterMs = answer instanceof Error || isCovered() ? afterMs + stepMs : stepMs
           }
           expect([...answers]).toEqual(expect.arrayContaining(['ERR', 'done']))
         },

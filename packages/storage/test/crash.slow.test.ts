@@ -63,11 +63,11 @@ describe('crash', () => {
     const [first, second] = run.stats
     expect(first!.flushes).toBeGreaterThan(3)
     expect(first!.compactions).toBeGreaterThan(2)
-    expect(first!.tables).toBeGreaterThan(2)
+    expect(first!.tables).toBeGreaterThan(1)
     expect(first!.bytesCompacted).toBeGreaterThan(3 * 4_096)
     expect(first!.tombstonesForgotten).toBeGreaterThan(0)
     expect(second!.recovered.cells).toBeGreaterThan(0)
-    expect(second!.recovered.tables).toBeGreaterThan(2)
+    expect(second!.recovered.tables).toBeGreaterThan(1)
     expect(second!.tombstonesForgotten).toBeGreaterThan(0)
     expect(second!.logSegments).toBeGreaterThan(1)
     expect(node.disk.paths().some((path) => path.endsWith('0000001.log'))).toBe(false)

@@ -9,7 +9,9 @@ test('row comparer: all other replicas have failed a comparison: the move soon a
     const gather = jest.spyOn(MovedPromises.prototype, 'gather')
     gather.mockRejectedValue(new CassioError('CASSIO_FAILED', 'a passing fault'))
     const rebalancer = new ManualRebalancer(cluster)
-    expect(rebalancer.begin(0, 3, new Set(Array(32).keys()))).toBeGreaterThan(0)
+    // Neighbouring partitions often have the same replicas.
+    const scattered = new Set(Array.from({ length: 32 }, (_, i) => 31 * i))
+    expect(rebalancer.begin(0, 3, scattered)).toBeGreaterThan(0)
     await cluster.simulation.runUntil(() => gather.mock.calls.length > 0, 30_000)
     await cluster.advance(50)
     gather.mockRestore()
