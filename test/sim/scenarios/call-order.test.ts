@@ -53,7 +53,8 @@ scenario('a long batch: later calls follow the writes that it has not begun', as
 })
 
 scenario('a write is aborted at a stalled node: the next write stays', async () => {
-  for (const i of range(24)) {
+  // In about one of six turns, only the first write goes to the paused node.
+  for (const i of range(72)) {
     const [key, controller] = [`stalled:${i}`, new AbortController()]
     const level = (bit: number) => ({ consistency: i & bit ? 'SERIAL' : 'QUORUM' }) as const
     cluster.pause(i % 3)
