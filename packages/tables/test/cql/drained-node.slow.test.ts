@@ -76,9 +76,9 @@ testSeeds('drain: clients of all protocols write: no request fails', byTier(1, 3
     await cluster.run(cluster.drain(LEAVER))
     isOver = true
     const [httpFailures] = await cluster.run(clients)
-    expect([...failures, ...httpFailures]).toEqual([])
     const other = await RespClient.dial(cluster)
     expect(await cluster.run(other.ask('GET', 'redis'))).toBe(`${answered}`)
+    expect([...failures, ...httpFailures]).toEqual([])
   }),
 )
 
