@@ -288,6 +288,18 @@ describe('files', () => {
     expect(store.pauses).toBeGreaterThan(0)
   })
 
+  test('files: the last chunk is refused: the upload fails, and no file is made', async () => {
+    const store = new MemoryStore()
+    const writer = new Files(store).writer({}, ID)
+    await send(writer, content(5_000))
+    store.onCall = (what, key) => {
+      if (what !== 'write' || !key.equals(chunkKey(ID, 1))) return
+      throw new CassioError('CASSIO_DISK_FULL', 'write refused: the disk is full')
+    }
+    expect(await codeOf(writer.finish())).toBe('CASSIO_DISK_FULL')
+    expect(kinds(store)).toBe('cmu')
+  })
+
   test('files: abandoned uploads: removed after an idle day, and no key is left', async () => {
     const store = new MemoryStore()
     const files = new Files(store)
