@@ -31,7 +31,8 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
       'ends after 250 ms. The node drops the stamps and ballots of that attempt. The retry has ' +
       'only a name, so it cannot ask the replicas. A cure must carry them through the client. ' +
       'Found by the simulator, seed 70987828415 of version 0.6.0. Seeds 100000000069 and ' +
-      '100000000079 end in the same way, after slow rounds of two homes have used up an attempt.',
+      '100000000079 end in the same way, after slow rounds of two homes have used up an attempt. ' +
+      'In seed 70752417507 the write is a delete, of a key that four clients use as a lock.',
   },
   {
     file: 'test/sim/scenarios/distant-rounds.test.ts',
