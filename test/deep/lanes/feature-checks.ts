@@ -67,8 +67,8 @@ async function clientCertificates(site: Site, directory: string): Promise<void> 
 async function rolesAndLimits(site: Site): Promise<void> {
   await site.cassio(
     'cql',
-    `CREATE ROLE readers; GRANT SELECT ON carts.notes TO readers;
-     CREATE ROLE bo WITH LOGIN = true AND PASSWORD = 'the password of bo'; GRANT readers TO bo`,
+    `CREATE ROLE auditors; GRANT SELECT ON carts.notes TO auditors;
+     CREATE ROLE bo WITH LOGIN = true AND PASSWORD = 'the password of bo'; GRANT auditors TO bo`,
   )
   const login = { user: 'bo', password: 'the password of bo' }
   const client = site.newClient(login)
