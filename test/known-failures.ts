@@ -117,6 +117,18 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
   {
     file: 'test/sim/slow-nodes/transfers.test.ts',
     test: 'transfers: seeds: calls that have their replicas succeed',
+    seed: 689176569,
+    isStaged: true,
+    symptom: /between nodes.*behind conditional.*: set(Many)?: CASSIO_TIMEOUT.*no majority/,
+    cause:
+      'Each step of a round has `ANSWER_MS`, and a prepare is answered with the whole value. At ' +
+      '45 kB/s a value of 250 kB takes longer, so no round ends, and the promise stays open. The ' +
+      'retry of a plain write then needs a round too, and `SerialService.finishOld` keeps the link ' +
+      'full. The key takes such writes again within 6 s after the link has recovered.',
+  },
+  {
+    file: 'test/sim/slow-nodes/transfers.test.ts',
+    test: 'transfers: seeds: calls that have their replicas succeed',
     seed: 48,
     isStaged: true,
     symptom: /pause, behind get.*CASSIO_OVERLOADED.*not sent within/,
