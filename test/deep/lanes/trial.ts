@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
+import { inspect } from 'node:util'
 import { FEATURE_LEVEL_MAX, machineOf } from '@cassiopeia/protocol'
 import { RELEASES, type Released, unpackReleased } from '../../formats/released'
 import { CASSIO } from '../../integration/processes'
@@ -288,7 +289,7 @@ class Trial {
       console.log(`passed: ${title} (${Math.round((performance.now() - startedMs) / 1_000)} s)`)
     } catch (error) {
       this.outcomes.set(title, false)
-      console.log(`FAILED: ${title}:`, error)
+      console.log(`FAILED: ${title}:`, inspect(error, { depth: 4 }))
       for (const { address, log } of this.cluster?.machines ?? []) {
         const warnings = log.filter(({ level }) => level === 'warn' || level === 'error').slice(-3)
         for (const line of warnings) console.log(`  ${address}: ${JSON.stringify(line)}`)
