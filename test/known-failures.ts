@@ -119,7 +119,7 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
     test: 'transfers: seeds: calls that have their replicas succeed',
     seed: 689176569,
     isStaged: true,
-    symptom: /between nodes.*behind conditional.*: set(Many)?: CASSIO_TIMEOUT.*no majority/,
+    symptom: /nodes, too slow for a round.*behind conditional.*: set(Many)?: .*no majority/,
     cause:
       'Each step of a round has `ANSWER_MS`, and a prepare is answered with the whole value. At ' +
       '45 kB/s a value of 250 kB takes longer, so no round ends, and the promise stays open. The ' +

@@ -1,5 +1,6 @@
 import type { CassioClient } from '@cassiopeia/client'
 import { KeyedRandom } from '@cassiopeia/env'
+import { ANSWER_MS } from '../../../packages/kv/src/replication/paxos/steps/step'
 import { connectSdk } from './callers'
 import { onCluster } from './world'
 
@@ -104,7 +105,8 @@ export function playTransfers(plan: Transfers): Promise<string | undefined> {
       await simulation.sleep(100)
     }
     const beside = away === undefined ? '' : `, ${away}, behind ${stuck}`
-    const scene = `links ${slowLinks}, age ${plan.ageMs} ms${beside}`
+    const travel = bytes / bytesPerMs > ANSWER_MS ? ', too slow for a round' : ''
+    const scene = `links ${slowLinks}${travel}, age ${plan.ageMs} ms${beside}`
     return begin(call, 'a', { consistency, timeoutMs })
       .then(
         () => undefined,
