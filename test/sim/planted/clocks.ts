@@ -25,10 +25,11 @@ export const CLOCK_BUGS: readonly PlantedBug[] = [
     plant: () => replace(ClockWatch, 'isInDoubt', () => () => false),
   },
   {
+    // None of 300 clusters with kills and skewed clocks loses a write by it, or repeats a stamp.
+    rig: 'tests',
     name: 'the hybrid clock forgets at a restart what it has reserved',
-    needs: ['kill', 'skew'],
-    seedsMax: 300,
-    rules: [...LOST, 'stamps-rise', 'one-stamp'],
+    suites: ['packages/kv/test/base/clock/stamper'],
+    tests: 'no stamp comes twice',
     plant: () =>
       all(
         replace(Stamper, 'persist', () => () => Promise.resolve()),
