@@ -294,8 +294,8 @@ testSeeds(
 )
 
 test('select: an empty key beside an empty IN: is refused if Cassandra would read statics', async () => {
-  const outcomeOf = async (columns: string) => {
-    const select = prepare(`SELECT ${columns} FROM t WHERE k = ? AND c IN ()`)
+  const outcomeOf = async (columns: string, filter = '') => {
+    const select = prepare(`SELECT ${columns} FROM t WHERE k = ? AND c IN () ${filter}`)
     try {
       return (await select(new MemoryTables(), { values: [Buffer.alloc(0)] })).rows
     } catch (error) {
@@ -303,5 +303,7 @@ test('select: an empty key beside an empty IN: is refused if Cassandra would rea
     }
   }
   const refusal = 'Key may not be empty'
-  expect(await Promise.all(['v', 's, v', 'c'].map(outcomeOf))).toEqual([[], refusal, refusal])
+  const outcomes = await Promise.all(['v', 's, v', 'c'].map((columns) => outcomeOf(columns)))
+  expect(outcomes).toEqual([[], refusal, refusal])
+  expect(await outcomeOf('c', 'AND s = 1 ALLOW FILTERING')).toBe(refusal)
 })

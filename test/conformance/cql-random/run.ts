@@ -58,6 +58,8 @@ const KNOWN_REFUSALS = {
     /^Cannot use CONTAINS( KEY)? on non-(collection|map) column [cC]/,
     // SAI takes neither these names nor blobs.
     /contains non-alphanumeric-underscore characters|^Unsupported type: blob/,
+    // SAI takes the index of a collection of vectors for an index of a vector.
+    /^SAI ANN indexes are only allowed on vector columns with float elements/,
   ],
 }
 
