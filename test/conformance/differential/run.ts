@@ -74,8 +74,13 @@ export async function runDifferential(redis: RawRedis, plan: Plan): Promise<void
   // A command waits for the mutations of a long list of changes, which are sent one by one. With
   // one element in each, those of the largest command would take longer than a command may.
   const mutationBytes = Math.ceil((plan.shape.bulkMax / 200) * plan.shape.memberBytes)
-  const drawn = { drawnAtLeast: { 'collections.mutation-bytes': mutationBytes } }
-  const tuning = isTuned ? drawn : undefined
+  // So would a read of the largest collection in slices of 1 KiB, since each takes a round trip.
+  const sliceBytes = Math.ceil((plan.shape.members / 100) * plan.shape.memberBytes)
+  const drawnAtLeast = {
+    'collections.mutation-bytes': mutationBytes,
+    'replica.slice-bytes': sliceBytes,
+  }
+  const tuning = isTuned ? { drawnAtLeast } : undefined
   const broken: Error[] = []
   const stopListening = onBrokenInvariant((error) => broken.push(error))
   await redis.ask('FLUSHALL')
