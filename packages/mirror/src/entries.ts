@@ -41,8 +41,8 @@ export const GONE_MS = 60_000
 /** While no scan is running, at most this many removed keys are remembered. */
 const GONE_MAX = 100_000
 /**
- * The nodes report the time on their clocks. Each report but the first is ignored if it may have
- * been on its way for longer than this.
+ * The nodes report the time on their clocks. A report that may have been on its way for longer
+ * than this gives only a lower bound, so it never moves the reported time back.
  */
 const TIME_ERROR_MS_MAX = 500
 /** The nodes' clocks differ, so the reported time may step back this far without a rescan. */
@@ -102,7 +102,8 @@ export class Entries {
 
   /** Adopts the nodes' time. Returns true if it shows that we have expired keys too early. */
   setTime({ wallMs, sinceMs }: NonNullable<SourceEvent['time']>, nowMs: number): boolean {
-    if (this.isTimeReported && nowMs - sinceMs > TIME_ERROR_MS_MAX) return false
+    const isLate = nowMs - sinceMs > TIME_ERROR_MS_MAX
+    if (this.isTimeReported && isLate && wallMs <= this.wallMs(nowMs)) return false
     this.isTimeReported = true
     this.offsetMs = wallMs - nowMs
     if (wallMs >= this.expiredUntilMs - SKEW_MS) return false
