@@ -169,6 +169,8 @@ test.each([3, ...deepOnly(1)])(
       await prepare(scene)
       const [silent, damaged, behind] = leaderFirst(scene)
       cluster.kill(behind)
+      // A change is sent only once, so the client must first notice that the node is gone.
+      await scene.sleep(100)
       const older = copyOf(cluster.machine(damaged).disk)
       for (let i = 0; i < count; i += 1) await create(scene, `forgotten${i}`)
       await client.keyspace('forgotten0').set('old', 1, options)
