@@ -35,6 +35,17 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
       'In seed 70752417507 the write is a delete, of a key that four clients use as a lock.',
   },
   {
+    file: 'test/sim/scenarios/busy-key.test.ts',
+    test: 'scenario: a set follows its own del, and its node stalls: it succeeds',
+    seed: 1,
+    isStaged: true,
+    symptom: /Received: "the operation may have been done earlier/,
+    cause:
+      'The name of a retried write has a time 200 ms in the past. A delete after that time may ' +
+      'have followed the first attempt, so the retry refuses to bring the key back (`Task.isSet`). ' +
+      '`test/integration/pause.test.ts` has shown the same error twice with real processes.',
+  },
+  {
     file: 'test/sim/scenarios/distant-rounds.test.ts',
     test: 'scenario: a set at ALL from outside the home meets increments: it succeeds',
     seed: 1,

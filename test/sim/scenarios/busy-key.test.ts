@@ -171,3 +171,19 @@ test('scenario: the leader does not get to run a set within an attempt: the set 
 testSeeds('scenario: a set stays in doubt for a whole attempt: it succeeds', 1, async () => {
   expect(await setWhileRoundsLose(true)).toBe('ok')
 })
+
+testSeeds('scenario: a set follows its own del, and its node stalls: it succeeds', 1, async () => {
+  const client = await connect()
+  let outcome = 'ok'
+  // The client chooses the node, so each node stalls in turn until one has had the set.
+  for (let turn = 0; turn < 9 && outcome === 'ok'; turn += 1) {
+    await cluster.run(client.del('key'))
+    cluster.pause(turn % 3)
+    await cluster.run(client.set('key', turn)).catch(({ message }) => {
+      outcome = message
+    })
+    cluster.resume(turn % 3)
+    await cluster.advance(15_000)
+  }
+  expect(outcome).toBe('ok')
+})
