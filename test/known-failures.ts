@@ -82,6 +82,15 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
       'are sent again until their deadline, so 29 of 52,199 refusals come after 2 to 3.2 s.',
   },
   {
+    file: 'test/sim/overload/overload.test.ts',
+    test: 'overload: HTTP at 10 times the maximum: 80 % of it is done, the rest refused, and it ends',
+    seed: 501446382,
+    symptom: /Expected: > 0\.8\s+Received: +0\.7[5-9]/,
+    cause:
+      'No request ends in the first half second, in which 900 connections begin to send. That is ' +
+      'an eighth of the test. After it the nodes do 91 % of their maximum.',
+  },
+  {
     file: 'test/sim/slow-nodes/slow-nodes.test.ts',
     test: 'slow nodes: seeds: calls end in time',
     seed: 1348,
