@@ -74,7 +74,11 @@ testWithCompiler('bad sector: in an SSTable, then in a commit log: repaired (RF=
   expect(first.allLogs).toContain('damaged block quarantined')
 
   await breakSector(second, 'commit-log')
-  await until('it is rebuilt', () => second.allLogs.includes('the node has repaired itself'))
+  await until('it is rebuilt', () => {
+    // A failure then shows the log.
+    expect(second.allLogs).toContain('the node has repaired itself')
+    return true
+  })
   expect(second.allLogs).toContain('a file has unreadable sectors')
   await until('all keys are served', async () => (await failures(client)).length === 0)
 })
