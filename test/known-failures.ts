@@ -149,6 +149,16 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
   {
     file: 'test/sim/slow-nodes/transfers.test.ts',
     test: 'transfers: seeds: calls that have their replicas succeed',
+    seed: 835871707,
+    isStaged: true,
+    symptom: /nodes, too slow for a round.*: set(Many)?: .*fewer than 3 replicas have answered/,
+    cause:
+      'The retry of a write at ALL first asks each replica for its cell (`collectWeakWrite`). That ' +
+      'step has `ANSWER_MS` too, and its answer carries the whole value.',
+  },
+  {
+    file: 'test/sim/slow-nodes/transfers.test.ts',
+    test: 'transfers: seeds: calls that have their replicas succeed',
     seed: 48,
     isStaged: true,
     symptom: /pause, behind get.*CASSIO_OVERLOADED.*not sent within/,
