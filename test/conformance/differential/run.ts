@@ -74,7 +74,7 @@ export async function runDifferential(redis: RawRedis, plan: Plan): Promise<void
   // A command waits for the mutations of a long list of changes, which are sent one by one. With
   // one element in each, those of the largest command would take longer than a command may.
   const mutationBytes = Math.ceil((plan.shape.bulkMax / 200) * plan.shape.memberBytes)
-  // So would a read of the largest collection in slices of 1 KiB, since each takes a round trip.
+  // Each slice of a read takes a round trip. With slices of 1 KiB, the largest reads time out.
   const sliceBytes = Math.ceil((plan.shape.members / 100) * plan.shape.memberBytes)
   const drawnAtLeast = {
     'collections.mutation-bytes': mutationBytes,
