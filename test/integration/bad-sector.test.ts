@@ -72,6 +72,13 @@ testWithCompiler('bad sector: in an SSTable, then in a commit log: repaired (RF=
   await client.repair({ full: true })
   await until('all keys are served', async () => (await failures(client)).length === 0)
   expect(first.allLogs).toContain('damaged block quarantined')
+  // All keys may be served while a damaged partition remains. With a second damaged replica, its
+  // rebuild would wait for an operator.
+  await until('the first node has all its partitions back', async () => {
+    const { problems = [], members, partitionBits } = await client.status(first.address)
+    const isDamaged = problems.some(({ kind }) => kind === 'data-damaged')
+    return !isDamaged && members.every(({ partitions }) => partitions === 2 ** partitionBits)
+  })
 
   await breakSector(second, 'commit-log')
   await until('it is rebuilt', () => {
