@@ -1,6 +1,5 @@
 import type { CassioClient } from '@cassiopeia/client'
 import { KeyedRandom } from '@cassiopeia/env'
-import { ANSWER_MS } from '../../../packages/kv/src/replication/paxos/steps/step'
 import { connectSdk } from './callers'
 import { onCluster } from './world'
 
@@ -105,7 +104,7 @@ export function playTransfers(plan: Transfers): Promise<string | undefined> {
       await simulation.sleep(100)
     }
     const beside = away === undefined ? '' : `, ${away}, behind ${stuck}`
-    const travel = bytes / bytesPerMs > ANSWER_MS ? ', too slow for a round' : ''
+    const travel = bytes / bytesPerMs > 2_000 ? ', too slow for a round' : ''
     const scene = `links ${slowLinks}${travel}, age ${plan.ageMs} ms${beside}`
     return begin(call, 'a', { consistency, timeoutMs })
       .then(
