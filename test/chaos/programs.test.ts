@@ -28,8 +28,6 @@ deepTestSeeds('chaos: programs under kills and pauses: all rules hold', 2, async
     const judged = [...programs.histories().values()].map((calls) =>
       judgeKey(calls, { faults: ALWAYS }),
     )
-    const excepted = judged.filter(({ needsException }) => needsException).length
-    process.stderr.write(`seed ${seed}: ${excepted} of ${judged.length} keys need the exception\n`)
     const [first] = judged.flatMap(({ violations }) => violations)
     if (first !== undefined) throw new Error(`${first.rule}: ${first.message}`)
   } finally {

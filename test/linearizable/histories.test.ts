@@ -105,14 +105,11 @@ const seenTwice = (end: number, more = PLAIN) => [
   read('a', [7, 8]),
 ]
 
-table('linearizable', { mayPlainActAgain: true }, [
-  ['a plain write seen again before it ends, after another plain one', seenTwice(9)],
-])
-table('broken', { mayPlainActAgain: true }, [
+table('broken', {}, [
+  ['a plain write seen again before it ends', seenTwice(9)],
   ['a plain write seen again after its end', seenTwice(3)],
   ['a plain write seen again after a SERIAL one', seenTwice(9, { isPlain: false })],
 ])
-table('broken', {}, [['a plain write seen again where that is not allowed', seenTwice(9)]])
 
 test('linearizable: a history of several keys: each is checked alone, and failures are reported', () => {
   const other = { key: 'other' }

@@ -18,7 +18,7 @@ export { findOrder } from './search'
 /** Enough to come about as far as the search itself. */
 const EXPLANATION_STEPS_MAX = 20_000
 
-export interface CheckOptions extends Pick<KeyModelOptions, 'mayPlainActAgain'> {
+export interface CheckOptions {
   /** For each key. Default: `STEPS_MAX`. */
   readonly stepsMax?: number
 }

@@ -16,13 +16,6 @@ export interface KeyModelOptions {
   /** What the key holds before the history begins. Default: nothing. */
   readonly initial?: Value
   /**
-   * Lets plain writes that contend act more than once: one that finds a newer version is stamped above it
-   * and sent again. So it may be seen, vanish under another plain write, and be seen again until its call
-   * has ended. Without another plain write in between it may not: SERIAL cells remember what they were
-   * built on. Default: false.
-   */
-  readonly mayPlainActAgain?: boolean
-  /**
    * Looks no further than the present value: slow, but then people can see why an operation cannot follow.
    * Default: false.
    */
@@ -34,14 +27,12 @@ export class KeyModel implements Model<Value, KeyOperation> {
   readonly initial: Value
   private readonly texts: SeenTexts | undefined
   private readonly needs: ReadonlyMap<KeyOperation, Value>
-  private readonly mayPlainActAgain: boolean
 
   /** @param operations All that will be asked about. */
   constructor(operations: readonly KeyOperation[], options: KeyModelOptions = {}) {
     this.texts = options.isLiteral ? undefined : new SeenTexts(operations)
     this.initial = this.simplify(options.initial ?? null)
     this.needs = options.isLiteral ? new Map() : needsOf(operations, this.initial)
-    this.mayPlainActAgain = options.mayPlainActAgain ?? false
   }
 
   apply(state: Value, operation: KeyOperation): readonly Value[] {
@@ -59,10 +50,9 @@ export class KeyModel implements Model<Value, KeyOperation> {
 
   traitsOf(operation: KeyOperation): Traits<Value> {
     const isRead = operation.verb === 'read' || operation.outcome === 'refused'
-    const mayActAgain = this.mayPlainActAgain && operation.isPlain === true
     const needs = this.needs.get(operation)
-    if (operation.outcome !== 'unknown') return { isRead, mayActAgain, needs }
-    return { isRead, mayActAgain, needs, name: this.nameOf(operation) }
+    if (operation.outcome !== 'unknown') return { isRead, needs }
+    return { isRead, needs, name: this.nameOf(operation) }
   }
 
   mayMake(operation: KeyOperation, state: Value): boolean {
@@ -79,12 +69,12 @@ export class KeyModel implements Model<Value, KeyOperation> {
 
   /** What it would do, whoever asks for it and when. */
   private nameOf(operation: KeyOperation): string {
-    const { verb, isPlain } = operation
+    const { verb } = operation
     const condition = 'condition' in operation ? operation.condition : undefined
     const by = 'by' in operation ? operation.by : undefined
     const value = 'value' in operation ? operation.value : ''
     const text = verb === 'append' ? this.texts?.simplifyPart(value) : this.texts?.simplify(value)
-    return JSON.stringify([verb, isPlain, condition, by, text ?? value])
+    return JSON.stringify([verb, condition, by, text ?? value])
   }
 
   private simplify(value: Value): Value {

@@ -5,7 +5,7 @@ export interface Position<State> {
   readonly place: number
   /** Bits of those that are done and end later. */
   readonly done: bigint
-  /** Bits of those that have acted beyond what had to be, and may not do so (again) for now. */
+  /** Bits of those of unknown outcome that have acted. */
   readonly spent: bigint
 }
 

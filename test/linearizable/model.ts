@@ -11,7 +11,7 @@ export interface Timed {
   readonly outcome: 'ok' | 'refused' | 'failed' | 'unknown'
 }
 
-/** What makes the search shorter, or looser, for one operation. */
+/** What makes the search shorter for one operation. */
 export interface Traits<State> {
   /** It leaves every state as it is. */
   readonly isRead?: boolean
@@ -19,8 +19,6 @@ export interface Traits<State> {
   readonly needs?: State | undefined
   /** Operations of one name do the same to every state. */
   readonly name?: string
-  /** Until it has ended it may act again, each time that another such operation has acted since. */
-  readonly mayActAgain?: boolean
 }
 
 /** What is right when operations happen one after the other. */
@@ -29,8 +27,6 @@ export interface Model<State, Operation> {
   readonly initial: State
   /** All states that may follow when the operation happens here with its answer; none: it cannot. */
   apply(state: State, operation: Operation): readonly State[]
-  /** Replaces `apply` for an operation that has acted before. It may allow less, never more. */
-  applyAgain?(state: State, operation: Operation): readonly State[]
   traitsOf?(operation: Operation): Traits<State>
   /** False only if the operation can never lead to this state from another. */
   mayMake?(operation: Operation, state: State): boolean

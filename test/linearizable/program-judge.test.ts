@@ -21,8 +21,8 @@ const lock = (when: When, value: string, more?: More) =>
   call(when, { verb: 'compareAndSet', condition: 'absent', value }, more)
 
 function verdict(calls: readonly ProgramCall[], circumstances = HEALTHY): string {
-  const { violations, needsException } = judgeKey(calls, circumstances)
-  return violations.map(({ rule }) => rule).join() || (needsException ? 'exception' : 'ok')
+  const { violations } = judgeKey(calls, circumstances)
+  return violations.map(({ rule }) => rule).join() || 'ok'
 }
 
 test('program judge: a stale read: reported with its calls', () => {
@@ -73,26 +73,17 @@ describe.each<[string, More]>([
     get([1, 8, 9], 'a'),
   ]
 
-  test('over a delete: never allowed', () => {
+  test('over a delete: reported', () => {
     const consumer = [get([1, 2, 3], 'a'), del([1, 4, 5]), get([1, 8, 9], 'a')]
     expect(verdict([set([0, 1, 10], 'a', more), ...consumer], FAULTY)).toBe('applied-twice')
   })
 
-  test('over a plain write: allowed only during a fault, and not at SERIAL', () => {
+  test('over a plain write: reported, with or without a fault', () => {
     const calls = [set([0, 1, 10], 'a', more), ...others]
-    expect(verdict(calls, FAULTY)).toBe('exception')
-    expect(verdict(calls)).toBe('applied-twice')
-    expect(verdict(calls, { faults: [{ begin: 11, end: 12 }] })).toBe('applied-twice')
-    const serial = set([0, 1, 10], 'a', { ...more, isPlain: false })
-    expect(verdict([serial, ...others], FAULTY)).toBe('linearizable')
+    expect([verdict(calls), verdict(calls, FAULTY)]).toEqual(['applied-twice', 'applied-twice'])
   })
 
-  test('after its end: allowed only if the outcome is unknown', () => {
-    const expected = more === ABORTED ? 'exception' : 'linearizable'
-    expect(verdict([set([0, 1, 5], 'a', more), ...others], FAULTY)).toBe(expected)
-  })
-
-  test('over a lock: never allowed', () => {
+  test('over a lock: reported', () => {
     const turns = [
       lock([0, 0, 1], 'a'),
       del([0, 2, 20], more),
@@ -100,6 +91,6 @@ describe.each<[string, More]>([
       del([1, 5, 6]),
     ]
     const holders = [lock([2, 7, 8], 'c'), lock([3, 21, 22], 'd')]
-    expect(verdict([...turns, ...holders], FAULTY)).toBe('atomic-undone')
+    expect(verdict([...turns, ...holders], FAULTY)).toBe('applied-twice')
   })
 })

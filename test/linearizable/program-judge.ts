@@ -20,21 +20,11 @@ export interface Circumstances {
 
 export interface Judgement {
   readonly violations: readonly { readonly rule: string; readonly message: string }[]
-  /** Whether the answers are explained only if a plain write took effect again during a fault. */
-  readonly needsException: boolean
 }
 
 /** Limits the searches that only name a violation. */
 const NAMING_STEPS_MAX = 20_000
 const CONTEXT_CALLS_MAX = 12
-
-/** A violation is named after the first of these relaxations that explains the answers. */
-const RELAXATIONS: Readonly<Record<string, Partial<ProgramRules>>> = Object.freeze({
-  'order-after-unknown': { ordered: 'answered' },
-  'call-order': { ordered: 'none' },
-  'applied-twice': { mayRepeat: () => true, mayUndoDelete: true },
-  'atomic-undone': { mayRepeat: () => true, mayUndoDelete: true, mayUndoAtomic: true },
-})
 
 /** @param calls All calls on one key, in the order in which they were made. */
 export function judgeKey(calls: readonly ProgramCall[], circumstances: Circumstances): Judgement {
@@ -42,32 +32,37 @@ export function judgeKey(calls: readonly ProgramCall[], circumstances: Circumsta
   const violations = calls
     .filter((call) => faults.length === 0 && call.outcome === 'unknown' && !call.isAbandoned)
     .map((call) => ({ rule: 'healthy-unknown', message: formatProgramCall(call) }))
-  const search = (rules: ProgramRules, stepsMax?: number) =>
-    findOrder(calls, new ProgramModel(calls, rules), stepsMax)
+  const rules: ProgramRules = { ordered: clocksJump ? 'answered' : 'all' }
+  const found = findOrder(calls, new ProgramModel(calls, rules))
+  if (found.verdict === 'linearizable') return { violations }
 
-  let rules: ProgramRules = { ordered: clocksJump ? 'answered' : 'all' }
-  let found = search(rules)
-  if (found.verdict === 'linearizable') return { violations, needsException: false }
-
-  const disturbed = new Set(
-    calls.filter((call) => faults.some(({ begin, end }) => begin <= call.end && call.begin <= end)),
-  )
-  if (disturbed.size > 0) {
-    rules = { ...rules, mayRepeat: (call) => disturbed.has(call) }
-    found = search(rules)
-    if (found.verdict === 'linearizable') return { violations, needsException: true }
-  }
-
-  const explains = (name: string) =>
-    search({ ...rules, ...RELAXATIONS[name] }, NAMING_STEPS_MAX).verdict === 'linearizable'
-  const rule = found.verdict === 'undecided' ? 'undecided' : Object.keys(RELAXATIONS).find(explains)
+  const around = writesAround(calls, found.stuck)
+  const rule = found.verdict === 'undecided' ? 'undecided' : nameViolation(calls, around, rules)
   const message = [
     explain(found, new ProgramModel(calls, rules)),
     'The writes that ended last, or were under way, in the order of the calls:',
-    ...writesAround(calls, found.stuck).map((call) => `  ${formatProgramCall(call)}`),
+    ...around.map((call) => `  ${formatProgramCall(call)}`),
   ].join('\n')
-  violations.unshift({ rule: rule ?? 'linearizable', message })
-  return { violations, needsException: false }
+  violations.unshift({ rule, message })
+  return { violations }
+}
+
+/** Names a violation after the first relaxation of the rules that explains the answers. */
+function nameViolation(
+  calls: readonly ProgramCall[],
+  suspects: readonly ProgramCall[],
+  rules: ProgramRules,
+): string {
+  const explains = (relaxed: ProgramRules, all = calls) =>
+    findOrder(all, new ProgramModel(all, relaxed), NAMING_STEPS_MAX).verdict === 'linearizable'
+  if (explains({ ...rules, ordered: 'answered' })) return 'order-after-unknown'
+  if (explains({ ...rules, ordered: 'none' })) return 'call-order'
+  // A second effect is like a copy of the write, from another client and with an unknown outcome.
+  const isRepeated = (call: ProgramCall) =>
+    explains(rules, [...calls, { ...call, client: -1, outcome: 'unknown' }])
+  return suspects.some((call) => call.isPlain && isRepeated(call))
+    ? 'applied-twice'
+    : 'linearizable'
 }
 
 /** The last writes before the search got stuck, and those whose values the stuck calls met. */

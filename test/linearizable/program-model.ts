@@ -16,18 +16,10 @@ export type ProgramCall = KeyOperation & {
 export interface ProgramRules {
   /** Which of a client's writes must precede its later ones. */
   readonly ordered: 'all' | 'answered' | 'none'
-  /** Whether this plain write may take effect again within its call. Absent: none may. */
-  readonly mayRepeat?: (call: ProgramCall) => boolean
-  /** Whether a repeat may also replace the result of an atomic operation. */
-  readonly mayUndoAtomic?: boolean
-  /** Whether a repeat may also bring back a deleted key. */
-  readonly mayUndoDelete?: boolean
 }
 
 interface State {
   readonly value: Value
-  /** Whether a plain write left the value. */
-  readonly isPlain: boolean
   /** By client: how many of its answered writes have had their turn. */
   readonly turns: readonly number[]
   /** By client: the highest index of a successful write that has had its turn. */
@@ -67,7 +59,7 @@ export class ProgramModel implements Model<State, ProgramCall> {
       if (call.outcome === 'ok' && call.verb !== 'read') previous[slot] = index
       if (holdsLaterCalls(call)) turns[slot] = turn + 1
     }
-    this.initial = this.intern({ value: null, isPlain: false, turns: zeros, latest: zeros })
+    this.initial = this.intern({ value: null, turns: zeros, latest: zeros })
   }
 
   apply(state: State, call: ProgramCall): readonly State[] {
@@ -80,30 +72,16 @@ export class ProgramModel implements Model<State, ProgramCall> {
     const [turns, latest] = [[...state.turns], [...state.latest]]
     if (holdsLaterCalls(call)) turns[slot] = turns[slot]! + 1
     if (call.outcome === 'ok') latest[slot] = Math.max(latest[slot]!, index)
-    const isPlain = call.outcome === 'refused' ? state.isPlain : call.isPlain === true
-    return [this.intern({ value, isPlain, turns, latest })]
-  }
-
-  applyAgain(state: State, call: ProgramCall): readonly State[] {
-    const { mayRepeat, mayUndoAtomic, mayUndoDelete } = this.rules
-    if (!(state.isPlain || mayUndoAtomic) || !call.isPlain || !mayRepeat?.(call)) return []
-    if (this.isOvertaken(state, call)) return []
-    if (state.value === null && !mayUndoDelete) return []
-    const values = this.key.apply(state.value, call)
-    return values.map((value) => this.intern({ ...state, value, isPlain: true }))
+    return [this.intern({ value, turns, latest })]
   }
 
   traitsOf(call: ProgramCall): Traits<State> {
-    const { mayRepeat, mayUndoAtomic = false } = this.rules
     // A refusal only lets the client's later calls go on, so it can be taken as early as a read.
     const isRead = call.verb === 'read' || call.outcome === 'refused'
-    // The search tries a repeat only after another call with this trait. `applyAgain` decides.
-    const mayPrecedeRepeat = call.isPlain === true || (mayUndoAtomic && !isRead)
-    const traits = { isRead, mayActAgain: mayRepeat !== undefined && mayPrecedeRepeat }
-    if (call.verb !== 'increment' || call.outcome !== 'unknown') return traits
+    if (call.verb !== 'increment' || call.outcome !== 'unknown') return { isRead }
     // A client's unknown increments between the same answered writes are interchangeable.
     const { slot, turn, previous } = this.ranks.get(call)!
-    return { ...traits, name: [slot, turn, previous, call.mayBeOvertaken, call.by].join() }
+    return { isRead, name: [slot, turn, previous, call.mayBeOvertaken, call.by].join() }
   }
 
   formatOperation(call: ProgramCall): string {
@@ -124,7 +102,7 @@ export class ProgramModel implements Model<State, ProgramCall> {
 
   /** The search compares states by identity. */
   private intern(state: State): State {
-    const name = `${state.value} ${state.isPlain} ${state.turns} ${state.latest}`
+    const name = `${state.value} ${state.turns} ${state.latest}`
     if (!this.states.has(name)) this.states.set(name, state)
     return this.states.get(name)!
   }

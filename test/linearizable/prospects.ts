@@ -1,6 +1,6 @@
 import type { Position } from './memory'
 import type { Model, Timed } from './model'
-import { type Call, hasActed, mayStillAct, type Timeline } from './timeline'
+import { type Call, hasActed, mayAct, type Timeline } from './timeline'
 
 interface Prospect<State, Operation> {
   readonly needers: readonly Call<State, Operation>[]
@@ -33,7 +33,7 @@ export class Prospects<State, Operation extends Timed> {
     const { needers, makers } = prospect
     return (
       needers.some((call) => !hasActed(position, call)) &&
-      !makers.some((call) => mayStillAct(position, call))
+      !makers.some((call) => mayAct(position, call))
     )
   }
 }

@@ -7,7 +7,7 @@ export interface Shape {
   readonly operations: number
   /** How often a client gives up waiting. */
   readonly unknown: number
-  /** How often a write is not SERIAL; such writes act again when they contend. */
+  /** How often a write is not SERIAL, and so says nothing of the key. */
   readonly plain: number
   readonly verbs: readonly Request['verb'][]
   /** Values to choose from; 0: each is new. */
@@ -20,8 +20,6 @@ interface Pending {
   readonly client: number
   readonly begin: number
   answer: Pick<KeyOperation, 'outcome' | 'answer'> | undefined
-  /** Another plain write has acted since. */
-  hasVanished: boolean
 }
 
 /** Really runs operations one after the other, at moments that only this function knows. */
@@ -33,30 +31,23 @@ export function randomHistory(random: KeyedRandom, shape: Shape): KeyOperation[]
   let asked = 0
 
   const act = (operation: Pending) => {
-    const answer = key.run(operation.request)
-    operation.answer ??= answer
-    operation.hasVanished = false
-    if (!operation.request.isPlain) return
-    for (const other of [...pending, ...givenUp]) {
-      if (other === operation || !other?.request.isPlain || other.answer === undefined) continue
-      other.hasVanished = true
-    }
+    operation.answer = key.run(operation.request)
   }
 
   for (let time = 0; history.length < shape.operations; time += 1) {
     const client = random.below(shape.clients)
     const operation = pending[client]
     const late = givenUp[random.below(givenUp.length + 1)]
-    if (late !== undefined && random.chance(0.05) && (!late.answer || late.hasVanished)) act(late)
+    if (late !== undefined && random.chance(0.05) && !late.answer) act(late)
     if (operation === undefined) {
       if (asked === shape.operations) continue
       const request = drawRequest(random, shape, key.value, asked++)
-      pending[client] = { request, client, begin: time, answer: undefined, hasVanished: false }
+      pending[client] = { request, client, begin: time, answer: undefined }
     } else if (random.chance(shape.unknown / 2)) {
       history.push({ ...operation.request, ...timed(operation, time), outcome: 'unknown' })
       givenUp.push(operation)
       pending[client] = undefined
-    } else if (operation.answer === undefined || (operation.hasVanished && random.chance(0.3))) {
+    } else if (operation.answer === undefined) {
       act(operation)
     } else {
       const { outcome, answer } = operation.answer

@@ -41,16 +41,14 @@ test.each([
     const history = randomHistory(random, { ...TINY, plain, values: random.below(4) })
     const changed = withOneChanged(history, random)
     for (const operations of [history, changed]) {
-      for (const mayPlainActAgain of plain === 0 ? [false] : [true, false]) {
-        const isRight = hasOrder(operations, mayPlainActAgain)
-        const { verdict } = checkKey(operations, { mayPlainActAgain })
-        const shown = [`seed ${seed}`, mayPlainActAgain, ...operations.map(formatKeyOperation)]
-        expect([...shown, verdict]).toEqual([...shown, isRight ? 'linearizable' : 'broken'])
-        if (operations === history && (mayPlainActAgain || plain === 0)) {
-          expect([...shown, isRight]).toEqual([...shown, true])
-        }
-        if (!isRight) brokenCount += 1
+      const isRight = hasOrder(operations)
+      const { verdict } = checkKey(operations)
+      const shown = [`seed ${seed}`, ...operations.map(formatKeyOperation)]
+      expect([...shown, verdict]).toEqual([...shown, isRight ? 'linearizable' : 'broken'])
+      if (operations === history) {
+        expect([...shown, isRight]).toEqual([...shown, true])
       }
+      if (!isRight) brokenCount += 1
     }
   }
   if (HAS_USUAL_SEEDS) expect(brokenCount).toBeGreaterThan(amount(100))
@@ -68,7 +66,7 @@ test.each<[string, number, Partial<Shape>]>([
     for (const seed of seeds(byTier(1, 3))) {
       const random = new KeyedRandom(seed, 'linearizable')
       const history = randomHistory(random, { ...LONG, ...shape })
-      const options = { stepsMax, mayPlainActAgain: shape.plain !== undefined }
+      const options = { stepsMax }
       const { verdict, steps } = checkKey(history, options)
       expect([seed, steps, verdict]).toEqual([seed, steps, 'linearizable'])
       // Operations with unknown outcomes may explain a changed answer, as with seed 435282434.

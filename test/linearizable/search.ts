@@ -85,12 +85,9 @@ class Search<State, Operation extends Timed> {
 
   /** All that can come next, the likeliest first. */
   private *after(node: Node<State, Operation>): Generator<Node<State, Operation>, void> {
-    const { open, again, unknown } = this.timeline
+    const { open, unknown } = this.timeline
     for (const call of open[node.place] ?? []) {
       if (!isDone(node, call)) yield* this.needed(node, call)
-    }
-    for (const call of again[node.place] ?? []) {
-      if (isDone(node, call) && mayAct(node, call)) yield* this.needed(node, call)
     }
     for (const call of unknown) {
       if (call.from > node.place) return
@@ -113,8 +110,7 @@ class Search<State, Operation extends Timed> {
     for (const call of this.timeline.open[node.place] ?? []) {
       if (!call.isRead || isDone(node, call)) continue
       const [next] = this.take(node, call)
-      // One that began late bars those that had ended from acting again.
-      if (next !== undefined && isWithin(next.spent, node.spent)) return next
+      if (next !== undefined) return next
     }
     return undefined
   }
@@ -143,20 +139,13 @@ class Search<State, Operation extends Timed> {
     call: Call<State, Operation>,
   ): Node<State, Operation>[] {
     this.steps += 1
-    const isRepeat = isDone(node, call) || (node.spent & call.actedBit) !== 0n
-    const repeated = isRepeat ? this.model.applyAgain?.(node.state, call.operation) : undefined
-    const states = repeated ?? this.model.apply(node.state, call.operation)
+    const states = this.model.apply(node.state, call.operation)
     if (states.length === 0) return []
-    const { ends, againBits, endedShift } = this.timeline
-    let { place, done, spent, count } = node
-    if (call.mayActAgain) spent &= ~againBits
-    spent |= call.spentBit | call.actedBit | call.bars
-    // Whether a call that has ended had acted again makes no difference any more.
-    spent &= ~(spent >> endedShift)
-    if (!isDone(node, call)) {
-      done |= call.doneBit
-      count += call.doneBit === 0n ? 0 : 1
-    }
+    const { ends } = this.timeline
+    const spent = node.spent | call.spentBit
+    const count = node.count + (call.doneBit === 0n ? 0 : 1)
+    let { place } = node
+    let done = node.done | call.doneBit
     // Bits are given to later calls once a call has ended.
     for (; place < ends.length && (done & ends[place]!.doneBit) !== 0n; place += 1) {
       done &= ~ends[place]!.doneBit

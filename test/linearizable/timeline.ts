@@ -10,14 +10,8 @@ export interface Call<State, Operation> extends Traits<State> {
   readonly from: number
   /** Of known outcome: a bit that no other call has while this one lasts. */
   readonly doneBit: bigint
-  /** Set once it has done what it need not do: of unknown outcome, or again. */
+  /** Of unknown outcome: a bit that is set once it has acted. */
   readonly spentBit: bigint
-  /** Set for good once a call of unknown outcome has acted, if the model has `applyAgain`. */
-  readonly actedBit: bigint
-  /** It must not act (again) while one of these is set. */
-  readonly barredBy: bigint
-  /** Bars those that had ended before this one began: they cannot act after it. */
-  readonly bars: bigint
   /** One before it that is of unknown outcome too, and would do the same. */
   readonly twin: Call<State, Operation> | undefined
 }
@@ -33,12 +27,6 @@ export class Timeline<State, Operation extends Timed> {
   readonly open: readonly (readonly Call<State, Operation>[])[]
   /** Sorted by `from`. */
   readonly unknown: readonly Call<State, Operation>[]
-  /** Those that may act again at some time while this place has not had its turn. */
-  readonly again: readonly (readonly Call<State, Operation>[])[]
-  /** The spent bits of all that may act again. */
-  readonly againBits: bigint
-  /** Bits from here on say for good which calls have ended. */
-  readonly endedShift: bigint
 
   constructor(operations: readonly Operation[], model: Model<State, Operation>) {
     const calls = callsOf(operations, model)
@@ -47,11 +35,6 @@ export class Timeline<State, Operation extends Timed> {
       .sort((a, b) => a.place - b.place)
     this.unknown = calls.filter(({ place }) => place === Number.POSITIVE_INFINITY)
     this.open = openAt(this.ends)
-    this.again = againAt(this.ends, this.open)
-    this.againBits = calls
-      .filter(({ mayActAgain }) => mayActAgain)
-      .reduce((bits, { spentBit }) => bits | spentBit, 0n)
-    this.endedShift = BigInt(calls.length)
   }
 }
 
@@ -73,27 +56,18 @@ function callsOf<State, Operation extends Timed>(
 
   const slots = new Slots()
   const twins = new Map<string | undefined, Call<State, Operation>>()
-  const endedShift = BigInt(byBegin.length)
   let ended = 0
-  let bars = 0n
   return byBegin.map((each, index) => {
-    const { operation, mayActAgain = false, name } = each
+    const { operation, name } = each
     // An end and a beginning at the same time are in no order: the clock was too coarse to tell.
-    for (; ended < byEnd.length && byEnd[ended]!.operation.end < operation.begin; ended += 1) {
-      const before = byEnd[ended]!
-      if (before.mayActAgain) bars |= 1n << (endedShift + BigInt(byBegin.indexOf(before)))
-    }
+    while (ended < byEnd.length && byEnd[ended]!.operation.end < operation.begin) ended += 1
     const isUnknown = operation.outcome === 'unknown'
-    const spentBit = isUnknown || mayActAgain ? 1n << BigInt(index) : 0n
     const call = {
       ...each,
       place: placeOf.get(each) ?? Number.POSITIVE_INFINITY,
       from: ended,
       doneBit: isUnknown ? 0n : 1n << BigInt(slots.take(operation)),
-      spentBit,
-      actedBit: isUnknown && mayActAgain && model.applyAgain ? spentBit << (2n * endedShift) : 0n,
-      barredBy: isUnknown ? spentBit : spentBit | (spentBit << endedShift),
-      bars,
+      spentBit: isUnknown ? 1n << BigInt(index) : 0n,
       twin: isUnknown && name !== undefined ? twins.get(name) : undefined,
     }
     if (isUnknown) twins.set(name, call)
@@ -124,22 +98,6 @@ function openAt<State, Operation>(
   return open
 }
 
-function againAt<State, Operation extends Timed>(
-  ends: readonly Call<State, Operation>[],
-  open: readonly (readonly Call<State, Operation>[])[],
-): Call<State, Operation>[][] {
-  let latestBegin = Number.NEGATIVE_INFINITY
-  return ends.map(({ operation }, place) => {
-    const calls = open[place]!.filter(({ mayActAgain }) => mayActAgain)
-    // Those that have ended can still act before whatever began earlier, if all that is done did.
-    for (let at = place - 1; at >= 0 && ends[at]!.operation.end >= latestBegin; at -= 1) {
-      if (ends[at]!.mayActAgain) calls.push(ends[at]!)
-    }
-    latestBegin = Math.max(latestBegin, operation.begin)
-    return calls
-  })
-}
-
 export function isDone(position: Position<unknown>, call: Call<unknown, unknown>): boolean {
   if (call.place < position.place) return true
   return call.from <= position.place && (position.done & call.doneBit) !== 0n
@@ -149,16 +107,7 @@ export function hasActed(position: Position<unknown>, call: Call<unknown, unknow
   return call.doneBit === 0n ? (position.spent & call.spentBit) !== 0n : isDone(position, call)
 }
 
-/** Whether it has not had its turn, or need not but can act (again). */
+/** Whether it has not had its turn. */
 export function mayAct(position: Position<unknown>, call: Call<unknown, unknown>): boolean {
-  const isWaiting = call.doneBit !== 0n && !isDone(position, call)
-  return isWaiting || (call.barredBy !== 0n && (position.spent & call.barredBy) === 0n)
-}
-
-/** The same for any time from now on. */
-export function mayStillAct(position: Position<unknown>, call: Call<unknown, unknown>): boolean {
-  const barredForGood = call.barredBy & ~call.spentBit
-  return (
-    mayAct(position, call) || (call.mayActAgain === true && (position.spent & barredForGood) === 0n)
-  )
+  return !hasActed(position, call)
 }

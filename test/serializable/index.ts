@@ -15,8 +15,6 @@ export interface Transacted {
   /** By key, the value that was found; null: none. */
   readonly reads: ReadonlyMap<string, string | null>
   readonly writes: ReadonlyMap<string, string>
-  /** It writes without having read, and may be seen to do so twice before it ends. */
-  readonly isPlain?: boolean
 }
 
 /** What cannot have been, in words, and whose it is. */
@@ -79,7 +77,6 @@ function nodesOf(history: readonly Transacted[], writers: ReadonlyMap<string, Tr
       const version = `${key} ${value}`
       const writer = writers.get(version)
       if (writer !== undefined) link(writer, reader, `wrote ${version}, read by`)
-      if (writer?.isPlain === true) continue
       const later = value === null ? writersOf.get(key) : successors.get(version)
       for (const next of later ?? []) {
         link(reader, next, `read ${version}, replaced by`)

@@ -7,7 +7,6 @@ function made(
   [begin, end = Number.POSITIVE_INFINITY]: readonly number[],
   reads: Keys,
   writes: Readonly<Record<string, string>> = {},
-  more: Partial<Transacted> = {},
 ): Transacted {
   return {
     name,
@@ -16,12 +15,10 @@ function made(
     outcome: end === Number.POSITIVE_INFINITY ? 'unknown' : 'ok',
     reads: new Map(Object.entries(reads)),
     writes: new Map(Object.entries(writes)),
-    ...more,
   }
 }
 
 const BOTH = made('both', [0, 1], { a: null, b: null }, { a: 'a1', b: 'b1' })
-const PLAIN = { isPlain: true }
 
 test.each<[string, readonly Transacted[]]>([
   ['half of a transaction is seen', [BOTH, made('r', [0, 1], { a: 'a1', b: null })]],
@@ -63,14 +60,22 @@ test.each<[string, readonly Transacted[]]>([
   [
     'a plain write that a transaction has not seen, and that is seen before it',
     [
-      made('w', [1, 2], {}, { a: 'w' }, PLAIN),
+      made('w', [1, 2], {}, { a: 'w' }),
       made('r', [3, 4], { b: null }),
       made('t', [0, 9], { a: null, b: null }, { b: 't' }),
     ],
   ],
   [
     'a plain write seen before it began',
-    [made('r', [0, 1], { a: 'x' }), made('w', [2, 3], {}, { a: 'x' }, PLAIN)],
+    [made('r', [0, 1], { a: 'x' }), made('w', [2, 3], {}, { a: 'x' })],
+  ],
+  [
+    'a plain write that is seen, gone, and there again before it ends',
+    [
+      made('w', [0, 9], {}, { a: 'w' }),
+      made('t', [1, 2], { a: 'w' }, { a: 't' }),
+      made('r', [3, 4], { a: 'w' }),
+    ],
   ],
 ])('serializable: %s: found', (_, history) => {
   expect(findAnomaly(history)?.transactions.length).toBeGreaterThan(0)
@@ -93,14 +98,6 @@ test.each<[string, readonly Transacted[]]>([
       made('t', [0], { a: null }, { a: 'x' }),
       made('r', [1, 2], { a: null }),
       made('s', [3, 4], { a: 'x' }),
-    ],
-  ],
-  [
-    'a plain write that is seen, gone, and there again before it ends',
-    [
-      made('w', [0, 9], {}, { a: 'w' }, PLAIN),
-      made('t', [1, 2], { a: 'w' }, { a: 't' }),
-      made('r', [3, 4], { a: 'w' }),
     ],
   ],
 ])('serializable: %s: an order exists', (_, history) => {

@@ -44,7 +44,6 @@ export interface OperationRecord {
 export interface TransactionPart {
   readonly reads: Readonly<Record<string, string | null>>
   readonly writes: Readonly<Record<string, string>>
-  readonly isPlain?: boolean
 }
 
 export interface AtomicPart {
@@ -145,8 +144,8 @@ export interface History {
   /** How often a node was killed or stopped by itself. */
   deaths: number
   loss?: DatacenterLoss
-  /** In a run of programs: the keys that were judged, and those that needed the exception. */
-  programKeys?: { readonly judged: number; readonly excepted: number }
+  /** In a run of programs: how many keys were judged. */
+  programKeys?: number
   /** The ballots that Paxos rounds have drawn, by `orderOf`. Unknown for real processes. */
   readonly ballots?: ReadonlySet<string>
   /** What went wrong outside of any call: a node that did not start again, one that stopped. */

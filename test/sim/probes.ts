@@ -73,11 +73,7 @@ const SEEN: Readonly<Record<string, readonly [string, (history: History) => numb
     ],
     programKeys: [
       'the calls of programs on a key were judged',
-      ({ programKeys }) => programKeys?.judged ?? 0,
-    ],
-    programExceptions: [
-      'such a history needs a plain write that took effect again during a fault',
-      ({ programKeys }) => programKeys?.excepted ?? 0,
+      ({ programKeys }) => programKeys ?? 0,
     ],
     deadForGood: [
       'a node stayed dead after heal',

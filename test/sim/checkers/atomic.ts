@@ -5,7 +5,7 @@ import type { Violation } from '.'
 /** Atomic calls on one key must be explained by some order of them that real time allows. */
 export function checkAtomic({ records }: History): Violation[] {
   const atomic = records.filter((record) => record.atomic !== undefined)
-  const results = checkHistory(atomic.map(operationOf), { mayPlainActAgain: true })
+  const results = checkHistory(atomic.map(operationOf))
   const failed = results.filter(({ verdict }) => verdict !== 'linearizable')
   const stuck = atomic.filter(({ phase, outcome }) => phase === 'final' && outcome !== 'ok')
   return [

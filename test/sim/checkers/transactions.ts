@@ -21,7 +21,7 @@ export function checkTransactions({ records }: History): Violation[] {
 
 function transactedOf(record: OperationRecord): Transacted {
   const { index, invokeOrder: begin, completeOrder, outcome, transaction } = record
-  const { reads, writes, isPlain = false } = transaction!
+  const { reads, writes } = transaction!
   return {
     name: `#${index}`,
     begin,
@@ -29,6 +29,5 @@ function transactedOf(record: OperationRecord): Transacted {
     outcome: outcome === 'fail' ? 'failed' : outcome,
     reads: new Map(Object.entries(reads)),
     writes: new Map(Object.entries(writes)),
-    isPlain,
   }
 }

@@ -26,7 +26,7 @@ export const READ_BUGS: readonly ClusterBug[] = [
     fits: ({ workloads, chaosMs }) =>
       chaosMs < 4_000 && workloads?.style?.mix === 'plain' && workloads.style.inFlightMax === 1,
     seedsMax: 20,
-    rules: ['linearizable', 'applied-twice', 'atomic-undone'],
+    rules: ['linearizable', 'applied-twice'],
     plant: () => withSmallerQuorum(ReadOperation),
   },
   {

@@ -32,15 +32,12 @@ export function programRun(scene: Scene): Workload {
     async finish() {
       const isServed = await programs.readAll(await scene.sdk(0))
       if (!isServed && !clocksJump) scene.wrong('liveness', 'a read failed after the heal')
-      const counts = { judged: 0, excepted: 0 }
       for (const [key, calls] of programs.histories()) {
         history.calls.push(...calls.map(forTrace))
-        const { violations, needsException } = judgeKey(calls, { faults, clocksJump })
+        const { violations } = judgeKey(calls, { faults, clocksJump })
         for (const { rule, message } of violations) scene.world.incident(rule, `${key}: ${message}`)
-        counts.judged += 1
-        if (needsException) counts.excepted += 1
       }
-      history.programKeys = counts
+      history.programKeys = programs.histories().size
     },
   }
 }

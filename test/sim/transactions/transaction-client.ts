@@ -51,7 +51,7 @@ export class TransactionClient {
     const [key] = keys
     if (verb === 'plainSet') {
       const value = this.nextValue()
-      record.transaction = { reads: {}, writes: { [key!]: value }, isPlain: true }
+      record.transaction = { reads: {}, writes: { [key!]: value } }
       await client.set(key!, value, { timeoutMs, consistency: 'QUORUM' })
     } else if (verb === 'read') {
       const value = await client.get<string>(key!, { timeoutMs, consistency: 'QUORUM' })
