@@ -35,17 +35,6 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
       'In seed 70752417507 the write is a delete, of a key that four clients use as a lock.',
   },
   {
-    file: 'test/sim/scenarios/busy-key.test.ts',
-    test: 'scenario: a set follows its own del, and its node stalls: it succeeds',
-    seed: 1,
-    isStaged: true,
-    symptom: /Received: "the operation may have been done earlier/,
-    cause:
-      'The name of a retried write has a time 200 ms in the past. A delete after that time may ' +
-      'have followed the first attempt, so the retry refuses to bring the key back (`Task.isSet`). ' +
-      '`test/integration/pause.test.ts` has shown the same error twice with real processes.',
-  },
-  {
     file: 'test/sim/scenarios/distant-rounds.test.ts',
     test: 'scenario: a set at ALL from outside the home meets increments: it succeeds',
     seed: 1,
@@ -111,17 +100,6 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
       'Two of five nodes are a few milliseconds away. Nodes differ on whether they are too slow ' +
       'to lead, so rounds of a hot key conflict. `Forwarder.isPassedOver` then ignores delays, ' +
       'and the key goes back to its distant first replica: a quarter of its calls exceed 20 ms.',
-  },
-  {
-    file: 'test/sim/slow-nodes/transfers.test.ts',
-    test: 'transfers: seeds: calls that have their replicas succeed',
-    seed: 724,
-    isStaged: true,
-    symptom: /age 0 ms.*: conditional set.*may have been done earlier/,
-    cause:
-      'The first attempt of a large conditional write assumes 1 MB/s, and ends as unknown on a ' +
-      'slower link. The name of the write has a time 200 ms in the past, and a plain write of the ' +
-      'key came after that time, so the repeat cannot tell whether the first attempt was done.',
   },
   {
     file: 'test/sim/slow-nodes/transfers.test.ts',

@@ -115,9 +115,9 @@ test('scenario: a set outlasts its first attempt beside increments: it succeeds,
   const run = serial.run.bind(serial)
   // The leader's answer to the first attempt is late, and an increment builds on the write.
   let sum: Promise<unknown> | undefined
-  serial.run = async (...call: [Buffer, unknown, number, { isPlain?: boolean }?]) => {
+  serial.run = async (...call: [Buffer, unknown, number, { written?: Buffer }?]) => {
     const result = await run(...call)
-    if (call[3]?.isPlain !== true || sum !== undefined) return result
+    if (call[3]?.written === undefined || sum !== undefined) return result
     sum = counter.increment(key)
     await simulation.sleep(400)
     return result

@@ -6,6 +6,8 @@ type Consume = (consumer: CassioClient) => Promise<unknown>
 test.each<[string, number, Consume, string, string | undefined]>([
   ['deleted the key', 3, (consumer) => consumer.del('job'), 'unknown', undefined],
   ['deleted the key on the only node', 1, (consumer) => consumer.del('job'), 'unknown', undefined],
+  ['set the key', 3, (consumer) => consumer.set('job', 'sent'), 'unknown', 'sent'],
+  ['set the key on the only node', 1, (consumer) => consumer.set('job', 'sent'), 'unknown', 'sent'],
   ['only read the key', 3, async () => {}, 'ok', 'send the invoice'],
 ])(
   'repeated set: its connection is reset, and another client has %s',

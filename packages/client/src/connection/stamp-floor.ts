@@ -1,15 +1,4 @@
-import type { Random } from '@cassiopeia/env'
-import {
-  CELL_STAMP_AT,
-  CellFlag,
-  cellFlags,
-  isNodeName,
-  nameRepeat,
-  nameRepeatAs,
-  STAMP_COUNTER_MAX,
-  STAMP_MS_MAX,
-} from '@cassiopeia/protocol'
-import type { Body } from './request'
+import { CELL_STAMP_AT, STAMP_COUNTER_MAX, STAMP_MS_MAX } from '@cassiopeia/protocol'
 
 /**
  * A reading of a node's hybrid logical clock, from which the node takes its stamps. `ceilingMs` is
@@ -85,39 +74,16 @@ function ceilingAt({ ceilingMs, atMs }: HybridReading, nowMs: number): number {
 export function stampFloor(readings: readonly HybridReading[], nowMs: number): number {
   const known = readings.filter(({ ceilingMs }) => ceilingMs > 0)
   const ceilings = known.map((reading) => ceilingAt(reading, nowMs))
-  // A reading from before a sleep may be too low. As `lowest`, it would disqualify the others.
+  // A reading from before a sleep may be too low. If it were the lowest, correct readings would
+  // seem too far ahead.
   const current = ceilings.filter((_, index) => known[index]!.isOutdated !== true)
   const lowest = Math.min(...(current.length > 0 ? current : ceilings))
   const sane = ceilings.filter((ceiling) => ceiling - lowest <= SPREAD_MAX_MS)
   return sane.length === 0 ? 0 : Math.min(Math.ceil(Math.max(...sane)), STAMP_MS_MAX - 1)
 }
 
-/** See `Operation`. */
-interface RepeatedWrite {
-  readonly body: Body
-  readonly mayBeApplied: boolean
-  readonly sinceMs: number
-  readonly nodeName?: string | undefined
-}
-
-/**
- * Prepares a write to be sent again. If an earlier attempt may have taken effect, the write also
- * gets an id (see `nameRepeat`), so that nodes can recognise it as a retry.
- */
-export function markRepeat(
-  { body, mayBeApplied, sinceMs, nodeName = '' }: RepeatedWrite,
-  floorMs: number,
-  random: Random,
-): void {
-  const { bytes } = body as { readonly bytes: Buffer }
-  raiseStamp(bytes, floorMs)
-  if (isNodeName(nodeName)) nameRepeatAs(bytes, nodeName)
-  else if (mayBeApplied) nameRepeat(bytes, sinceMs, random.unit())
-}
-
-/** Marks `cell` as needing a stamp above `floorMs`, unless the application chose its stamp. */
-export function raiseStamp(cell: Buffer, floorMs: number): void {
-  if ((cellFlags(cell, 0) & CellFlag.clientStamp) !== 0) return
+/** Marks `cell` as needing a stamp above this time and counter. */
+export function raiseStamp(cell: Buffer, floorMs: number, counter = STAMP_COUNTER_MAX): void {
   cell.writeUIntBE(floorMs, CELL_STAMP_AT, 6)
-  cell.writeUInt16BE(STAMP_COUNTER_MAX, CELL_STAMP_AT + 6)
+  cell.writeUInt16BE(counter, CELL_STAMP_AT + 6)
 }

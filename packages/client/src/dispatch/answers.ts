@@ -222,12 +222,12 @@ function readResult(body: Buffer): unknown {
 /**
  * A receipt that formats its stamp only when asked: writes are many, and few callers look at it.
  */
-class Receipt implements WriteReceipt {
+export class Receipt implements WriteReceipt {
   readonly acknowledged: number
   readonly required: number
   readonly superseded: boolean
-  private readonly stampMs: number
-  private readonly stampCounter: number
+  readonly stampMs: number
+  readonly stampCounter: number
   private readonly tagHigh: number
   private readonly tagLow: number
 

@@ -1,6 +1,17 @@
 import type { Random } from '@cassiopeia/env'
-import { hybridSince, markRepeat, raiseStamp } from '../connection/stamp-floor'
-import type { Attempt } from './operation'
+import {
+  CELL_STAMP_AT,
+  hasGivenStamp,
+  isNodeName,
+  nameRepeat,
+  nameRepeatAs,
+  STAMP_COUNTER_MAX,
+  stampMs,
+  stampTextMs,
+} from '@cassiopeia/protocol'
+import { hybridSince, raiseStamp } from '../connection/stamp-floor'
+import { Receipt } from './answers'
+import type { Attempt, Operation } from './operation'
 import { nameOperation, namePredecessor } from './operation-name'
 
 /**
@@ -9,14 +20,30 @@ import { nameOperation, namePredecessor } from './operation-name'
  * estimate that is too high would put the clocks ahead.
  */
 const ID_TIME_MARGIN_MS = 200
+/** The size of the table of acknowledged stamps. Keys that share a slot only get higher floors. */
+const SLOTS = 4_096
 
 /** Gives an upper bound of the time in the stamps that some nodes have assigned so far. */
 interface FloorSource {
   stampFloor(nowMs: number): number
 }
 
-/** Writes names and floors into requests, so that a call takes effect once and in its order. */
+/**
+ * Writes names and floors into requests, so that a call takes effect once and in its order.
+ *
+ * A name has a time before which no attempt takes effect. A node runs a retry only if the key has
+ * had no plain write since that time, because such a write may have replaced an earlier attempt. So
+ * the time must lie after the client's own previous write of the key, or a lone writer would fail.
+ *
+ * - An atomic operation has its name from the start, and nodes run it only after that time.
+ * - A plain write gets its name with the first retry. Its first attempt carries a floor, which its
+ *   stamp exceeds whatever the node's clock says. The name's time follows that floor.
+ */
 export class AttemptMarks {
+  /** By the key's hash: the time and counter of the highest stamp that a receipt has reported. */
+  private readonly ownMs = new Float64Array(SLOTS)
+  private readonly ownCounters = new Uint16Array(SLOTS)
+
   constructor(
     private readonly pool: FloorSource,
     private readonly random: Random,
@@ -32,16 +59,28 @@ export class AttemptMarks {
     datacenters: FloorSource | undefined,
     nowMs: number,
   ): void {
-    const { sentCount } = operation
-    if (operation.isWrite && sentCount === 0) {
-      operation.sinceMs = hybridSince(connection.hybrid)
-      const floorMs = Math.max(keyFloorMs, datacenters?.stampFloor(nowMs) ?? 0)
-      if (floorMs > 0) raiseStamp((operation.body as { bytes: Buffer }).bytes, floorMs)
-    } else if (operation.isWrite) {
-      markRepeat(operation, Math.max(keyFloorMs, this.pool.stampFloor(nowMs)), this.random)
+    const slot = slotOf(operation)
+    // The refusal may be due to a time from a node whose clock was wrong.
+    const doubtsClocks = operation.refusal?.code === 'CASSIO_STAMP_AHEAD'
+    if (doubtsClocks) this.ownMs[slot] = 0
+    const ownMs = this.ownMs[slot]!
+    const ownCounter = this.ownCounters[slot]!
+    if (operation.isWrite) {
+      const { bytes } = operation.body as { readonly bytes: Buffer }
+      if (hasGivenStamp(bytes, 0)) return
+      if (operation.mayBeApplied) {
+        this.markRetry(operation, bytes, Math.max(keyFloorMs, this.pool.stampFloor(nowMs)))
+        return
+      }
+      const sinceMs = doubtsClocks ? 0 : hybridSince(connection.hybrid)
+      const floorMs = Math.max(keyFloorMs, datacenters?.stampFloor(nowMs) ?? 0, sinceMs - 1)
+      if (ownMs > floorMs) raiseStamp(bytes, ownMs, ownCounter)
+      else raiseStamp(bytes, floorMs)
     } else if (operation.isSerial) {
       const momentMs = Math.max(keyFloorMs + 1, this.pool.stampFloor(nowMs) - ID_TIME_MARGIN_MS)
-      nameOperation(operation.body, momentMs, operation.mayBeApplied, this.random)
+      const counter = ownMs < momentMs ? 0 : Math.min(ownCounter + 1, STAMP_COUNTER_MAX)
+      const { body, mayBeApplied } = operation
+      nameOperation(body, Math.max(momentMs, ownMs), mayBeApplied, this.random, counter)
       if (operation.follows !== undefined) namePredecessor(operation.body, operation.follows?.body)
     } else if (operation.hasOneAttempt) {
       // A repeated touch says when it began, so that it does not expire a later value.
@@ -52,5 +91,24 @@ export class AttemptMarks {
   }
 
   /** Called with each successful answer, before the key's next call is sent. */
-  onAnswer(_attempt: Attempt, _answer: unknown): void {}
+  onAnswer({ operation }: Attempt, answer: unknown): void {
+    if (!(answer instanceof Receipt)) return
+    const { stampMs: ms, stampCounter: counter } = answer
+    const slot = slotOf(operation)
+    const ownMs = this.ownMs[slot]!
+    if (ms < ownMs || (ms === ownMs && counter <= this.ownCounters[slot]!)) return
+    this.ownMs[slot] = ms
+    this.ownCounters[slot] = counter
+  }
+
+  private markRetry({ nodeName = '' }: Operation, cell: Buffer, floorMs: number): void {
+    // A node's name lies up to 2 ms before the first stamp, and so perhaps before the previous write.
+    const isExact = isNodeName(nodeName) && stampTextMs(nodeName) > stampMs(cell, CELL_STAMP_AT)
+    if (isExact) nameRepeatAs(cell, floorMs, nodeName)
+    else nameRepeat(cell, floorMs, this.random.unit())
+  }
+}
+
+function slotOf({ hash }: Operation): number {
+  return hash & (SLOTS - 1)
 }

@@ -30,6 +30,7 @@ export interface OperationOutcome {
  * before the operation began, so that a node that gets a repeat can find out whether the operation
  * was done.
  * @param momentMs The nodes' hybrid time, as far as the client knows it.
+ * @param counter Refines `momentMs`, as in a stamp.
  * @param isRepeat Whether an earlier attempt may have been carried out.
  */
 export function nameOperation(
@@ -37,12 +38,14 @@ export function nameOperation(
   momentMs: number,
   isRepeat: boolean,
   random: Random,
+  counter = 0,
 ): void {
   const params = body.params as { -readonly [Name in keyof SerialParams]: SerialParams[Name] }
   params.isRepeat = isRepeat
   if (params.token !== '') return
   const token = Buffer.alloc(STAMP_BYTES)
   token.writeUIntBE(momentMs, 0, 6)
+  token.writeUInt16BE(counter, 6)
   for (let at = STAMP_BYTES / 2; at < STAMP_BYTES; at += 4) {
     token.writeUInt32BE(Math.floor(random.unit() * 2 ** 32), at)
   }

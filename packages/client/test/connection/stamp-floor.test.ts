@@ -1,4 +1,4 @@
-import { CellFlag, stampCounter, stampMs, writeCell } from '@cassiopeia/protocol'
+import { stampCounter, stampMs, writeCell } from '@cassiopeia/protocol'
 import {
   hybridSince,
   NO_READING,
@@ -64,12 +64,5 @@ describe('stamp floor', () => {
     const bytes = cell(0)
     raiseStamp(bytes, 1_234)
     expect([stampMs(bytes, STAMP_AT), stampCounter(bytes, STAMP_AT)]).toEqual([1_234, 0xffff])
-  })
-
-  test('stamp floor: a stamp that the caller gave: stays', () => {
-    const bytes = cell(CellFlag.clientStamp)
-    const before = Buffer.from(bytes)
-    raiseStamp(bytes, 1_234)
-    expect(bytes).toEqual(before)
   })
 })

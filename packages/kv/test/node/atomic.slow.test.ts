@@ -185,7 +185,7 @@ describe('atomic operations', () => {
         repeat(() => client.set('k', 2, { ifPresent: true }).catch(() => {})),
       ])
       await cluster.run(Promise.all(calls))
-      // About one in a thousand must not run again: see `Task.isPlain`.
+      // About one in a thousand must not run again: see `retries.ts`.
       expect(failures.length).toBeLessThanOrEqual(1)
       for (const message of failures) expect(message).toMatch(/no longer known/)
       await cluster.run(Promise.all(clients.map((client) => client.disconnect())))

@@ -8,40 +8,66 @@ import { type StampText, stampTextMs } from '../cells/serial-record'
  * stamp begin with the floor, the time that the new stamp must exceed. The name follows:
  *
  *   0   6 B  the floor, in milliseconds
- *   6   u16  65535; 65534 if the name is a node's
- *   8   u24  milliseconds between the name's time and the floor
+ *   6   u16  the counter of the name's time; 65535 stands for 0, and 65534 for a node's name
+ *   8   u24  milliseconds between the name's time and the floor; all ones if they are more
  *  11   5 B  random, but not 0
  *
  * A node that finishes a first attempt as an atomic operation names the write itself. If the attempt
  * times out, the error has that name, and the client goes on with it. The key's record then shows
  * exactly whether the first attempt has taken effect.
  *
- * Nodes that do not know such names overwrite them.
+ * Nodes that do not know such names overwrite them. Nodes up to 0.7.0 take the counter for 0.
  */
 const COUNTER_AT = CELL_STAMP_AT + 6
 const NAMED_BY_NODE = 65_534
-/** The digits between the time and the random bytes of a node's name. A client's are all 0. */
+const NO_COUNTER = 65_535
+/** The digits between the time and the random bytes of a node's name. */
 const NODE_MARK = '0001000000'
+/** Follows the counter in a client's name, which could otherwise equal `NODE_MARK`. */
+const COUNTER_MARK = '800000'
 const SINCE_AT = CELL_STAMP_AT + 8
 const RANDOM_AT = CELL_STAMP_AT + 11
 const RANDOM_BYTES = 5
 const SINCE_MS_MAX = 2 ** 24 - 1
 
 /**
- * Names a PUT. Call it after setting the PUT's floor.
- * @param sinceMs The name's time: a time before the first attempt got its stamp.
+ * Names a PUT that is sent again, and sets its floor. The name's time directly follows the floor of
+ * the first attempt, which the cell still has. A cell that has a name keeps it.
  * @param unit A random number in [0, 1).
  */
-export function nameRepeat(cell: Buffer, sinceMs: number, unit: number): void {
-  const backMs = cell.readUIntBE(CELL_STAMP_AT, 6) - sinceMs
-  const hasStamp = (cellFlags(cell, 0) & CellFlag.clientStamp) !== 0
-  if (hasStamp || sinceMs <= 0 || backMs < 0 || backMs > SINCE_MS_MAX) return
-  cell.writeUIntBE(backMs, SINCE_AT, 3)
+export function nameRepeat(cell: Buffer, floorMs: number, unit: number): void {
   const isNamed = cell.readUIntBE(RANDOM_AT, RANDOM_BYTES) !== 0
-  if (!isNamed) cell.writeUIntBE(randomOf(unit), RANDOM_AT, RANDOM_BYTES)
+  if (isNamed) {
+    placeName(cell, sinceOf(cell, 0), floorMs)
+    return
+  }
+  const firstMs = cell.readUIntBE(CELL_STAMP_AT, 6)
+  const counter = cell.readUInt16BE(COUNTER_AT)
+  const isLastOfMs = counter === NO_COUNTER
+  cell.writeUInt16BE(isLastOfMs ? NO_COUNTER : Math.min(counter + 1, NAMED_BY_NODE - 1), COUNTER_AT)
+  cell.writeUIntBE(randomOf(unit), RANDOM_AT, RANDOM_BYTES)
+  placeName(cell, isLastOfMs ? firstMs + 1 : firstMs, floorMs)
 }
 
-/** Returns a node's name for a write. The parameters are those of `nameRepeat`. */
+function placeName(cell: Buffer, sinceMs: number, floorMs: number): void {
+  // A node stamps above the counter field, so a low counter needs the next millisecond.
+  const hasCounter = cell.readUInt16BE(COUNTER_AT) < NAMED_BY_NODE
+  const ms = Math.max(sinceMs, floorMs) + (hasCounter ? 1 : 0)
+  cell.writeUIntBE(ms, CELL_STAMP_AT, 6)
+  cell.writeUIntBE(sinceMs === 0 ? SINCE_MS_MAX : Math.min(ms - sinceMs, SINCE_MS_MAX), SINCE_AT, 3)
+}
+
+/** The milliseconds of a name's time. 0 if the field cannot reach back to them. */
+function sinceOf(cell: Buffer, at: number): number {
+  const backMs = cell.readUIntBE(at + SINCE_AT, 3)
+  return backMs === SINCE_MS_MAX ? 0 : Math.max(0, cell.readUIntBE(at + CELL_STAMP_AT, 6) - backMs)
+}
+
+/**
+ * Returns a node's name for a write.
+ * @param sinceMs A time before the write's first stamp.
+ * @param unit A random number in [0, 1).
+ */
 export function newNodeName(sinceMs: number, unit: number): StampText {
   return hexOf(sinceMs, 6) + NODE_MARK + hexOf(randomOf(unit), RANDOM_BYTES)
 }
@@ -51,24 +77,21 @@ export function isNodeName(name: StampText): boolean {
 }
 
 /** Like `nameRepeat`, with the name that a node has given. */
-export function nameRepeatAs(cell: Buffer, name: StampText): void {
-  const sinceMs = stampTextMs(name)
-  cell.writeUIntBE(Math.max(sinceMs, cell.readUIntBE(CELL_STAMP_AT, 6)), CELL_STAMP_AT, 6)
+export function nameRepeatAs(cell: Buffer, floorMs: number, name: StampText): void {
   cell.writeUInt16BE(NAMED_BY_NODE, COUNTER_AT)
   cell.write(name.slice(-2 * RANDOM_BYTES), RANDOM_AT, 'hex')
-  nameRepeat(cell, sinceMs, 0)
+  placeName(cell, stampTextMs(name), floorMs)
 }
 
 /** @returns the write's name; undefined if it has none. */
 export function nameOfRepeat(cell: Buffer, at: number): StampText | undefined {
   if (cell.readUIntBE(at + RANDOM_AT, RANDOM_BYTES) === 0) return undefined
   if ((cellFlags(cell, at) & CellFlag.clientStamp) !== 0) return undefined
-  const sinceMs = cell.readUIntBE(at + CELL_STAMP_AT, 6) - cell.readUIntBE(at + SINCE_AT, 3)
-  // `nameRepeat` never writes such a time, and a negative one would not be hexadecimal.
-  if (sinceMs <= 0) return undefined
   const random = cell.toString('hex', at + RANDOM_AT, at + RANDOM_AT + RANDOM_BYTES)
-  const isNodes = cell.readUInt16BE(at + COUNTER_AT) === NAMED_BY_NODE
-  return hexOf(sinceMs, 6) + (isNodes ? NODE_MARK : hexOf(0, 5)) + random
+  const counter = cell.readUInt16BE(at + COUNTER_AT)
+  const fixedMark = counter === NAMED_BY_NODE ? NODE_MARK : hexOf(0, 5)
+  const mark = counter < NAMED_BY_NODE ? hexOf(counter, 2) + COUNTER_MARK : fixedMark
+  return hexOf(sinceOf(cell, at), 6) + mark + random
 }
 
 function randomOf(unit: number): number {

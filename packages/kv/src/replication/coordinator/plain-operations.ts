@@ -141,7 +141,7 @@ function runWrite(
   // may be lower. An attempt that a minority holds would then undo the round's other operations.
   const after = momentOf(stampText(cell, CELL_STAMP_AT))
   const known = isRepeat ? { ...tried, isRepeat, sent: undefined } : tried
-  const options = { ...known, isPlain: true, isSet: !isTombstone(cell, 0), after }
+  const options = { ...known, written: cell, after }
   const operation = (_: KeyState, stamp: StampText) => {
     if (requester?.hasGivenUp !== true) return effectOf(cell, stamp)
     throw new CassioError('CASSIO_TIMEOUT', 'the client has given up', { applied: 'unknown' })

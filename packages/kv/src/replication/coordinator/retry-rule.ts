@@ -21,7 +21,7 @@ interface Retry {
 
 /**
  * Whether a client's retry of a plain write runs as an atomic operation. An atomic operation may
- * have built on the earlier attempt, and a plain retry would undo it: see `Task.isPlain`.
+ * have built on the earlier attempt, and a plain retry would undo it: see `retries.ts`.
  *
  * But a retry must not need more replicas than its consistency level does. So below QUORUM it is
  * atomic only if a majority answers. Outside the home datacenters, it is atomic only if the local

@@ -83,8 +83,8 @@ export interface OperationOptions {
   readonly isRepeat?: boolean
   /** `Task` explains this option and the following ones. */
   readonly mayRepeat?: boolean
-  readonly isPlain?: boolean
-  readonly isSet?: boolean
+  readonly written?: Buffer
+  readonly freshFrom?: Moment | undefined
   readonly sent?: Task['sent']
   readonly sentVersion?: number | undefined
   readonly after?: Moment | undefined
@@ -429,8 +429,8 @@ export class SerialService {
       seesLocks: options.seesLocks,
       transaction: options.transaction,
       comesBack: options.comesBack,
-      isPlain: options.isPlain,
-      isSet: options.isSet,
+      written: options.written,
+      freshFrom: options.freshFrom,
       sent: options.sent,
       sentVersion: options.sentVersion,
       after: options.after,

@@ -1,6 +1,8 @@
 import {
   CELL_STAMP_AT,
+  CellFlag,
   cellBytes,
+  isNodeName,
   momentOf,
   NEVER,
   nameOfRepeat,
@@ -8,6 +10,8 @@ import {
   STAMP_BYTES,
   STAMP_COUNTER_MAX,
   type StoredValue,
+  serialRecordOf,
+  setCellExpiryMs,
   stampText,
   writeCell,
   writeStamp,
@@ -27,10 +31,13 @@ function ballotOf(ms: number, tag = 1): Buffer {
   return ballot
 }
 
-/** A plain write that a replica has taken. */
-function plainCell(ms: number): Buffer {
-  const cell = Buffer.alloc(cellBytes(KEY.length, 1))
-  writeCell(cell, 0, KEY, Buffer.from('x'), 0, 1)
+/** A plain write that a replica has taken. A value of null makes it a delete. */
+function plainCell(ms: number, value: string | null = 'x', expiryMs = 0): Buffer {
+  const bytes = Buffer.from(value ?? '')
+  const cell = Buffer.alloc(cellBytes(KEY.length, bytes.length))
+  if (value === null) writeCell(cell, 0, KEY, bytes, CellFlag.tombstone, 0)
+  else writeCell(cell, 0, KEY, bytes, expiryMs > 0 ? CellFlag.expires : 0, 1)
+  if (expiryMs > 0) setCellExpiryMs(cell, 0, expiryMs)
   ballotOf(ms).copy(cell, CELL_STAMP_AT)
   return cell
 }
@@ -46,12 +53,8 @@ function taskOf(sentMs: number, more: Partial<Task>): Task {
 }
 
 /** A plain write that its client has first sent at a time. */
-const repeatedSince = (ms: number, isNull = false) =>
-  taskOf(ms, {
-    isRepeat: true,
-    isPlain: true,
-    run: (_, stamp) => ({ next: isNull ? null : text('mine'), result: { applied: true, stamp } }),
-  })
+const repeatedSince = (ms: number, written = plainCell(0, 'mine'), more: Partial<Task> = {}) =>
+  taskOf(ms, { isRepeat: true, written, ...more })
 
 function carryOut(cell: Buffer | undefined, ms: number, ...tasks: Task[]) {
   const { cell: next, outcomes } = advance({
@@ -62,19 +65,66 @@ function carryOut(cell: Buffer | undefined, ms: number, ...tasks: Task[]) {
     tasks,
     wallMs: ms,
   })
-  return { cell: next!, outcomes, states: outcomes.map(({ state }: TaskOutcome) => state) }
+  return {
+    cell: next!,
+    outcomes,
+    changed: serialRecordOf(next!, 0).changed,
+    states: outcomes.map(({ state }: TaskOutcome) => state),
+  }
 }
 
-test('a repeated plain write: only plain writes have come since: it is applied', () => {
-  const first = carryOut(plainCell(1_100), 2_000, repeatedSince(1_000))
-  expect(first.states).toEqual(['done'])
-  expect(carryOut(first.cell, 2_100, repeatedSince(1_002)).states).toEqual(['done'])
+test.each<[string, Buffer, Buffer, string]>([
+  ['another value', plainCell(1_100), plainCell(0, 'mine'), 'unknown'],
+  ['a tombstone', plainCell(1_100, null), plainCell(0), 'unknown'],
+  ['a value that it deletes', plainCell(1_100), plainCell(0, null), 'unknown'],
+  ['its value with a TTL', plainCell(1_100, 'x', 9_000), plainCell(0), 'unknown'],
+  ['its value without its TTL', plainCell(1_100), plainCell(0, 'x', 9_000), 'unknown'],
+  [
+    'its value with a shorter TTL',
+    plainCell(1_100, 'x', 7_000),
+    plainCell(0, 'x', 9_000),
+    'unknown',
+  ],
+  [
+    'its value with a longer TTL',
+    plainCell(1_100, 'x', 9_500),
+    plainCell(0, 'x', 9_000),
+    'unknown',
+  ],
+  ['its value', plainCell(1_100), plainCell(0), 'done'],
+  ['its value and TTL', plainCell(1_100, 'x', 8_100), plainCell(0, 'x', 9_000), 'done'],
+  ['its value, which has expired', plainCell(1_100, 'x', 1_200), plainCell(0, 'x', 2_100), 'done'],
+  ['its tombstone', plainCell(1_100, null), plainCell(0, null), 'done'],
+])(
+  'a repeated plain write: a later plain write has left %s: no effect',
+  (_, cell, written, state) => {
+    const { states, changed } = carryOut(cell, 2_000, repeatedSince(1_000, written))
+    expect([states, changed]).toEqual([[state], stampText(cell, CELL_STAMP_AT)])
+  },
+)
+
+test('a repeated plain write: its value has got a fence since: unknown', () => {
+  const fence = momentOf(stampText(ballotOf(1_150), 0))
+  const run = () => ({ next: text('mine'), fence, result: null })
+  const fenced = carryOut(plainCell(1_100), 1_200, taskOf(1_150, { run }))
+  expect(carryOut(fenced.cell, 2_000, repeatedSince(1_000)).states).toEqual(['unknown'])
 })
 
-test('repeated plain writes: each has a stamp of its own', () => {
-  const { outcomes } = carryOut(plainCell(1_100), 2_000, repeatedSince(1_000), repeatedSince(1_001))
-  const stamps = outcomes.map((outcome) => (outcome as { result: { stamp: string } }).result.stamp)
-  expect(new Set(stamps).size).toBe(2)
+test('a repeated plain write: a write during its call has replaced it: done, below that write', () => {
+  const knowing = (ms: number) =>
+    repeatedSince(1_000, undefined, { freshFrom: momentOf(stampText(ballotOf(ms), 0)) })
+  const other = stampText(ballotOf(1_100), 0)
+  const { outcomes, changed } = carryOut(plainCell(1_100), 2_000, knowing(1_100))
+  const { stamp } = (outcomes[0] as { result: { stamp: string } }).result
+  expect([changed, momentOf(stamp), stamp < other]).toEqual([other, momentOf(other), true])
+  const atomic = carryOut(plainCell(1_100), 1_200, taskOf(1_150, {}))
+  expect(carryOut(atomic.cell, 2_000, knowing(1_101)).states).toEqual(['unknown'])
+})
+
+test('a repeated plain write: a round may have run it under another name: unknown', () => {
+  const first = carryOut(plainCell(900), 1_100, taskOf(1_050, { written: plainCell(0) }))
+  const later = carryOut(first.cell, 1_200, taskOf(1_150, {}))
+  expect(carryOut(later.cell, 2_000, repeatedSince(1_000)).states).toEqual(['unknown'])
 })
 
 test('a repeated plain write: an atomic operation may have built on its first attempt: unknown', () => {
@@ -95,7 +145,7 @@ test('a repeated plain write: the plain write below the atomic operations is old
 })
 
 test('a repeated plain write: an earlier attempt was decided: it returns the same result', () => {
-  const again = () => repeatedSince(1_000, true)
+  const again = () => repeatedSince(1_000)
   const first = carryOut(plainCell(900), 2_000, again())
   const later = carryOut(first.cell, 2_100, taskOf(2_050, {}))
   const { outcomes } = carryOut(later.cell, 2_200, again())
@@ -103,27 +153,23 @@ test('a repeated plain write: an earlier attempt was decided: it returns the sam
   expect(outcomes).toEqual([{ state: 'done', result: { applied: true, stamp } }])
 })
 
-test('a repeated plain write: its name is the same in each attempt, and older than the first', () => {
+test.each([
+  [999, STAMP_COUNTER_MAX, 1_000, 0],
+  [1_000, 0, 1_000, 1],
+  [1_000, 7, 1_000, 8],
+])('a repeated plain write: after the floor %d.%d: its name follows the floor', (...row) => {
+  const [floorMs, floorCounter, ms, counter] = row
   const cell = plainCell(0)
-  cell.fill(0, CELL_STAMP_AT, CELL_STAMP_AT + STAMP_BYTES)
+  writeStamp(cell, CELL_STAMP_AT, floorMs, floorCounter, Buffer.alloc(8))
   expect(nameOfRepeat(cell, 0)).toBeUndefined()
-  const names = [1_500, 2_600].map((floorMs, i) => {
-    cell.writeUIntBE(floorMs, CELL_STAMP_AT, 6)
-    cell.writeUInt16BE(STAMP_COUNTER_MAX, CELL_STAMP_AT + 6)
-    nameRepeat(cell, 1_000, i / 2)
+  const [first, second, lateName] = [1_500, 2_600, 2 ** 25].map((retryFloorMs, i) => {
+    nameRepeat(cell, retryFloorMs, i / 3)
     return nameOfRepeat(cell, 0)!
   })
-  expect(names[0]).toBe(names[1])
-  expect(momentOf(names[0]!)).toBe(momentOf(stampText(ballotOf(1_000), 0)))
-})
-
-test('a repeated plain write: the record has dropped only plain writes: it is applied', () => {
-  const read = taskOf(90_000, { mayRepeat: true, run: () => ({ result: null }) })
-  const aged = carryOut(plainCell(1_100), 90_000, read)
-  expect(carryOut(aged.cell, 91_000, repeatedSince(1_000)).states).toEqual(['done'])
-
-  const many = Array.from({ length: 70 }, (_, i) => repeatedSince(1_001 + i))
-  const first = carryOut(plainCell(1_100), 2_000, ...many.slice(0, 3))
-  const full = carryOut(first.cell, 2_100, ...many.slice(3, 66))
-  expect(carryOut(full.cell, 2_200, repeatedSince(1_000)).states).toEqual(['done'])
+  const time = Buffer.alloc(STAMP_BYTES)
+  writeStamp(time, 0, ms, counter, Buffer.alloc(8))
+  expect([second, isNodeName(first!)]).toEqual([first, false])
+  expect(momentOf(first!)).toBe(momentOf(stampText(time, 0)))
+  // A name that the field cannot express moves back, which only adds doubt.
+  expect(lateName! < first!).toBe(true)
 })

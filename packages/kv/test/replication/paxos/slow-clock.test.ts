@@ -23,7 +23,7 @@ test('slow clock: a write must follow a time of another node: it takes one round
     cluster.skewClock(1, -LAG_MS)
     await cluster.advance(1_000)
     const after = momentOf(partsOf(cluster, 0).serial.newToken())
-    expect(await roundsFor(cluster, 1, { isPlain: true, after })).toBe(1)
+    expect(await roundsFor(cluster, 1, { after })).toBe(1)
   })
 })
 

@@ -47,7 +47,7 @@ test('write at ALL: it meets increments: all replicas have it before the answer'
       isOver = true
     }
     await cluster.run(Promise.all([count(), write()]))
-    expect(runs.mock.calls.some(([, , , terms]) => terms?.isPlain)).toBe(true)
+    expect(runs.mock.calls.some(([, , , terms]) => terms?.written !== undefined)).toBe(true)
     expect(behind).toEqual([])
   })
 })

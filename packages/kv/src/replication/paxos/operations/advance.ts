@@ -4,7 +4,6 @@ import {
   type DoneOperation,
   invariant,
   isLocked,
-  isNodeName,
   isSerial,
   isTombstone,
   type KeyLock,
@@ -30,6 +29,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { ElementSession } from '../../headers/element-session'
 import { isLater } from '../../replica/promises'
+import { endsWithPlain, isInDoubt, leavesSame, overwrittenStamp, plainResult } from './retries'
 
 /**
  * Carries out the operations of a Paxos round on the newest cell of a key, and builds the next
@@ -41,8 +41,8 @@ import { isLater } from '../../replica/promises'
  * 2. If the record lists the operation already, the recorded result is returned. So an operation
  *    that is retried takes effect once.
  * 3. If the operation is a retry, and its first attempt is older than the record reaches back, the
- *    outcome of that attempt is unknown. The retry is not run, since it might be a second run.
- *    The coordinator may then ask the replicas (`Inquiry`).
+ *    outcome of that attempt is unknown. The retry is not run, since it might be a second run
+ *    (`retries.ts`). The coordinator may then ask the replicas (`Inquiry`).
  * 4. Otherwise it runs on the value that the operations before it have left, and gets a stamp of
  *    its own. An operation that throws changes nothing.
  *
@@ -122,17 +122,10 @@ export interface Task {
   readonly isNamed: boolean
   /** Whether running the operation twice does no harm. */
   readonly mayRepeat: boolean
-  /**
-   * The operation is a plain write. If it is a retry without `sent`, any plain write of the key
-   * since it began may be its own first attempt. It then runs again only directly over a plain
-   * write, where it undoes no atomic operation. This is the one way to apply a write twice.
-   */
-  readonly isPlain?: boolean | undefined
-  /**
-   * The plain write is a set. Such a retry does not run over a delete that may have followed its
-   * first attempt, because it would bring back a job that is done, or a session that has ended.
-   */
-  readonly isSet?: boolean | undefined
+  /** The operation is a plain write of this cell. */
+  readonly written?: Buffer | undefined
+  /** For a plain write: no version from this moment on had taken effect when the call began. */
+  readonly freshFrom?: Moment | undefined
   /**
    * Set if this node knows all earlier attempts: these stamps of plain writes, and the rounds in
    * `results`. The replicas can then be asked about them: see `Inquiry`.
@@ -189,8 +182,6 @@ export const REMEMBERED_MAX = 64
 const HISTORY_MAX = 1_024
 const REMEMBERED_MS = 60_000
 const NOTHING = Buffer.alloc(0)
-/** The size of a plain write's result in the record. It includes a byte that marks it as plain. */
-const PLAIN_RESULT_BYTES = 10
 
 export interface Advance {
   readonly cell: Buffer | undefined
@@ -244,7 +235,6 @@ export function advance(input: AdvanceInput): Advance {
   const known = history !== undefined && belongsTo(history, newest) ? history : before
   let done = [...known.done]
   let { since } = known
-  let isAfterPlain = isAllPlain(before)
   let hasEffect = false
   let isDoneBefore = false
   let keyState: KeyState = {
@@ -267,24 +257,25 @@ export function advance(input: AdvanceInput): Advance {
       // Operations since the write's stamp have changed nothing, but their results must stay known.
       done = [...record.done, ...done.filter((each) => each.at > record.since)]
       if (record.since > since) since = record.since
-      isAfterPlain = isAllPlain({ ...record, since, done })
       hasEffect = true
     }
     return { state: 'done', result: null }
   }
-  /** Whether an attempt that `done` does not list may have taken effect, and forbids another. */
-  const isForgotten = ({ tokens, sent, results, isPlain, isSet }: Task): boolean => {
-    const firstAttempt = sent && (sent[0] ?? results?.keys().next().value)
-    const began = momentOf(firstAttempt ?? tokens[0]!)
-    if (isPlain !== true || sent !== undefined) return began <= since
-    const isGone = keyState.value === undefined && began <= momentOf(keyState.changed)
-    if (isSet === true && isGone) return true
-    const plain = done.findLast(isPlainEntry)
-    if (isAfterPlain || (plain !== undefined && stampOfPlain(plain) === keyState.changed))
-      return false
-    if (isNodeName(tokens[0]!)) return began <= since
-    // Another node may have finished the first attempt in a round, under another name.
-    return began <= since || (plain !== undefined && plain.result.length > 0 && began <= plain.at)
+  /** Step 3. */
+  const judgeDoubt = (task: Task, stamp: StampText): TaskOutcome => {
+    if (task.written === undefined) {
+      const { ifForgotten: result } = task
+      return result === undefined ? { state: 'unknown' } : { state: 'done', result }
+    }
+    const { changed, fence } = keyState
+    const stored = changed === before.changed ? newest && liveValueOf(newest, 0) : keyState.value
+    // A plain write would discard the fencing token.
+    if (fence === NEVER && leavesSame(task, stored, at, wallMs)) {
+      isDoneBefore = true
+      return acknowledged(changed === NO_STAMP ? stamp : changed)
+    }
+    const overwritten = overwrittenStamp(task, done)
+    return overwritten === undefined ? { state: 'unknown' } : acknowledged(overwritten)
   }
   const carryOut = (task: Task, stamp: StampText): TaskOutcome => {
     if (mustWait(task, keyState)) return { state: 'locked' }
@@ -294,7 +285,7 @@ export function advance(input: AdvanceInput): Advance {
       if (!mayBeDeleted || task.ifForgotten === undefined) return applyPlain(task.plain, stamp)
       return { state: 'done', result: task.ifForgotten }
     }
-    const isNew = !task.isNamed && !task.isRepeat && task.isPlain !== true
+    const isNew = !task.isNamed && !task.isRepeat
     const earlier = isNew ? undefined : done.find(({ token }) => task.tokens.includes(token))
     if (earlier !== undefined) {
       isDoneBefore = true
@@ -304,11 +295,8 @@ export function advance(input: AdvanceInput): Advance {
     }
     const [first] = task.tokens
     invariant(task.mayRepeat || momentOf(first!) <= at, 'no operation precedes its name')
-    if (task.isRepeat && !task.mayRepeat && isForgotten(task)) {
-      const { ifForgotten } = task
-      return ifForgotten === undefined
-        ? { state: 'unknown' }
-        : { state: 'done', result: ifForgotten }
+    if (task.isRepeat && !task.mayRepeat && isInDoubt(task, { since, done })) {
+      return judgeDoubt(task, stamp)
     }
     // An earlier operation of this round may have left a value that has expired already.
     const expiryMs = keyState.value?.expiryMs ?? 0
@@ -331,10 +319,9 @@ export function advance(input: AdvanceInput): Advance {
         hasEffect = true
         keyState = { ...keyState, fence: effect.fence, owner: undefined }
       }
-      if ((next !== undefined || isKept) && (isAskedFor(task) || isAfterPlain)) {
+      if ((next !== undefined || isKept) && (isAskedFor(task) || endsWithPlain(done))) {
         done.push({ token: first!, at, result: unpooled(resultToKeep(task, result, stamp)) })
         task.results?.set(at, result)
-        isAfterPlain &&= task.isPlain === true
       }
       return { state: 'done', result }
     } catch (error) {
@@ -411,8 +398,12 @@ function afterWrite(
  * Whether the record must list the operation, because a retry may ask if it was done. An operation
  * that is safe to repeat is simply run again.
  */
-function isAskedFor({ isNamed, isPlain, mayRepeat }: Task): boolean {
-  return isNamed || isPlain === true || !mayRepeat
+function isAskedFor({ isNamed, mayRepeat }: Task): boolean {
+  return isNamed || !mayRepeat
+}
+
+function acknowledged(stamp: StampText): TaskOutcome {
+  return { state: 'done', result: { applied: true, stamp } satisfies SerialAnswer }
 }
 
 function belongsTo({ stamp }: History, cell: Buffer | undefined): boolean {
@@ -473,36 +464,11 @@ function withoutOld(record: SerialRecord, at: Moment, max: number): SerialRecord
   // `done` has the oldest operations first.
   let from = Math.max(0, done.length - max)
   while (from < done.length && stampTextMs(done[from]!.at) < oldestMs) from += 1
-  if (from > 0 && isAllPlain(record)) {
-    // Keep at least one write, and begin the record at it, as after a plain cell. `isAllPlain` then
-    // stays true, so plain writes can still be retried.
-    const plain = done.slice(Math.min(from, done.length - 1))
-    return { changed, since: plain[0]!.at, fence, owner, precedence, lock, done: plain }
-  }
   const last = done[from - 1]
   invariant(done.length - from <= max, 'a record is bounded')
   const kept = from === 0 ? done : done.slice(from)
   const since = last !== undefined && last.at > record.since ? last.at : record.since
   return { changed, since, fence, owner, precedence, lock, done: kept }
-}
-
-/** Whether the record begins with a plain write, and lists only plain writes after it. */
-function isAllPlain({ since, done }: SerialRecord): boolean {
-  return done[0]?.at === since && done.every(isPlainEntry)
-}
-
-/**
- * A plain cell's entry comes first, and is recognised by an `at` that equals the moment of its name.
- * Later entries need the mark in their result: there, the equality may also come from an atomic
- * operation that got its ballot and its name in the same millisecond.
- */
-function isPlainEntry({ token, at, result }: DoneOperation, index: number): boolean {
-  if (result.length === 0) return index === 0 && at === momentOf(token)
-  return result[0] === 0 && result.length === PLAIN_RESULT_BYTES
-}
-
-function stampOfPlain({ token, at, result }: DoneOperation): StampText {
-  return result.length === 0 ? token : at + result.toString('hex', 1, 9)
 }
 
 /** A `History` keeps results for long, and a pooled one would keep its whole pool alive. */
@@ -513,8 +479,8 @@ function unpooled(bytes: Buffer): Buffer {
   return own
 }
 
-function resultToKeep({ isPlain, isNamed }: Task, result: unknown, stamp: StampText): Buffer {
-  if (isPlain) return Buffer.from(`00${stamp.slice(momentOf(stamp).length)}01`, 'hex')
+function resultToKeep({ written, isNamed }: Task, result: unknown, stamp: StampText): Buffer {
+  if (written !== undefined) return plainResult(stamp)
   return isNamed ? keptResult(result, stamp) : NOTHING
 }
 

@@ -93,14 +93,14 @@ export class Inquiry {
   }
 
   private conclude(job: Job, fate: Fate): void {
-    const { results, isPlain } = job.task
+    const { results, written } = job.task
     if (fate === 'never') {
       job.mayBeDone = false
       this.runAgain(job)
     } else if (fate !== 'unknown') {
       job.resolve(results!.has(fate.by) ? results!.get(fate.by) : { applied: true, stamp: fate.by })
-    } else if (isPlain === true) {
-      // The write continues like a client's retry: see `Task.isPlain`.
+    } else if (written !== undefined) {
+      // The write continues like a client's retry: see `retries.ts`.
       job.sent = undefined
       this.runAgain(job)
     } else job.reject(forgotten(job))

@@ -26,6 +26,8 @@ export interface Job {
   /** Replace `Task.sent` and `Task.sentVersion`. The version also covers this node's rounds. */
   sent?: Task['sent']
   version?: number | undefined
+  /** Replaces `Task.freshFrom` once the write has waited to be overwritten: see `Work.settle`. */
+  freshFrom?: Moment | undefined
   isOver: boolean
   resolve(result: unknown): void
   reject(error: Error): void

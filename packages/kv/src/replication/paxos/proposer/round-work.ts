@@ -26,6 +26,7 @@ export class TimedJob implements Job, Due {
   backdated: Job['backdated'] = undefined
   sent: Job['sent']
   version: number | undefined
+  freshFrom: Moment | undefined = undefined
   isOver = false
   dueIndex = -1
 
@@ -71,6 +72,8 @@ export class TimedJob implements Job, Due {
 export class Work implements RoundWork {
   /** Operations that the key's record has forgotten, and that need an `Inquiry`. */
   readonly inDoubt: Job[] = []
+  /** Plain writes in doubt, which a later round may find overwritten: case 2 of `retries.ts`. */
+  readonly postponed: Job[] = []
   private taken: readonly Job[] = []
   /** Operations that this round was the first to run. */
   private readonly begun = new Set<Job>()
@@ -149,8 +152,8 @@ export class Work implements RoundWork {
         seesLocks: task.seesLocks,
         transaction: task.transaction,
         comesBack: task.comesBack,
-        isPlain: task.isPlain,
-        isSet: task.isSet,
+        written: task.written,
+        freshFrom: job.freshFrom ?? task.freshFrom,
         sent: job.sent,
         sentVersion: job.version,
         after: task.after,
@@ -196,7 +199,11 @@ export class Work implements RoundWork {
       else if (outcome.state === 'refused') job.reject(outcome.error)
       else if (outcome.state === 'locked') return
       else if (knowsAttempts(job)) this.inDoubt.push(job)
-      else job.reject(forgotten(job))
+      else if (job.task.written !== undefined && job.freshFrom === undefined) {
+        // This round is decided, so all that took effect before the call lies below it.
+        job.freshFrom = job.task.freshFrom ?? this.moment
+        this.postponed.push(job)
+      } else job.reject(forgotten(job))
     })
     const isLeft = (_: Job, i: number) => (outcomes[i]?.state ?? 'locked') === 'locked'
     this.queue.putBack(this.taken.filter(isLeft))

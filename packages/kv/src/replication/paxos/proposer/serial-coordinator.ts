@@ -89,6 +89,11 @@ const REST_MS_MIN = 1
 const REST_MS_MAX = 64
 const REST_TRIPS = 4
 const REFUSED_TRIPS = 16
+/**
+ * How long a plain write in doubt waits for another write to replace it, besides the time of a
+ * round across datacenters. That is enough for a busy key, and fits into an attempt of the SDK.
+ */
+const OVERWRITE_WAIT_MS = 40
 /** Operations are backdated only for a ballot that is at most this old: see `earlierMoment`. */
 const BACKDATED_MS_MAX = 1_000
 
@@ -222,12 +227,14 @@ export class SerialCoordinator {
     if (isIdle) void this.work(name, queue, partition)
   }
 
+  private runAgain(key: Buffer, partition: number, job: Job): void {
+    if (this.closed) job.reject(closed(mayBeDone(job)))
+    else this.enqueue(key, partition, job)
+  }
+
   /** Begins an `Inquiry`. The key's other operations do not wait for it. */
   private inquire(key: Buffer, ballot: Buffer, jobs: readonly Job[], replicas: AcceptorSet): void {
-    const runAgain = (job: Job) => {
-      if (this.closed) job.reject(closed(mayBeDone(job)))
-      else this.enqueue(key, replicas.partition, job)
-    }
+    const runAgain = (job: Job) => this.runAgain(key, replicas.partition, job)
     const inquiry = new Inquiry(jobs, replicas, runAgain, this.parts)
     this.inquiries.add(inquiry)
     void inquiry.run(key, ballot).then(() => this.inquiries.delete(inquiry))
@@ -404,6 +411,10 @@ export class SerialCoordinator {
       if (alone !== undefined && work.isEmpty) await this.rest(queue, REST_MS_MIN, false)
       const isWaiting = work.settle(result.outcomes)
       if (work.inDoubt.length > 0) this.inquire(key, ballot, work.inDoubt, replicas)
+      for (const job of work.postponed) {
+        const waitMs = OVERWRITE_WAIT_MS + 2 * queue.tripMs
+        this.parts.timers.after(waitMs, () => this.runAgain(key, partition, job))
+      }
       return isWaiting && result.lock !== undefined ? result.lock : 'done'
     }
     for (const stamp of result.above)

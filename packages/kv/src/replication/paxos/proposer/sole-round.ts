@@ -109,6 +109,6 @@ export function advanceAlone(
  * This node learns from its own store whether the write was done, and needs no record for that.
  */
 function unrecorded(task: Task): Task {
-  const isAskedFor = task.isNamed || task.isRepeat || task.isPlain === true
+  const isAskedFor = task.isNamed || task.isRepeat
   return isAskedFor ? task : { ...task, mayRepeat: true }
 }
