@@ -121,6 +121,15 @@ test('a repeated plain write: a write during its call has replaced it: done, bel
   expect(carryOut(atomic.cell, 2_000, knowing(1_101)).states).toEqual(['unknown'])
 })
 
+test('a repeated plain write: an atomic operation looks like a plain cell: it replaces nothing', () => {
+  // The full record begins with an operation that got its name and its ballot at the same moment.
+  const unnamed = () => taskOf(1_200, { isNamed: false })
+  const full = carryOut(plainCell(1_100), 1_200, ...Array.from({ length: 65 }, unnamed))
+  const freshFrom = momentOf(stampText(ballotOf(1_150), 0))
+  const retry = repeatedSince(1_000, undefined, { freshFrom })
+  expect(carryOut(full.cell, 2_000, retry).states).toEqual(['unknown'])
+})
+
 test('a repeated plain write: a round may have run it under another name: unknown', () => {
   const first = carryOut(plainCell(900), 1_100, taskOf(1_050, { written: plainCell(0) }))
   const later = carryOut(first.cell, 1_200, taskOf(1_150, {}))

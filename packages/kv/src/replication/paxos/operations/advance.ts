@@ -29,7 +29,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { ElementSession } from '../../headers/element-session'
 import { isLater } from '../../replica/promises'
-import { endsWithPlain, isInDoubt, leavesSame, overwrittenStamp, plainResult } from './retries'
+import { mayEndWithPlain, isInDoubt, leavesSame, overwrittenStamp, plainResult } from './retries'
 
 /**
  * Carries out the operations of a Paxos round on the newest cell of a key, and builds the next
@@ -319,7 +319,7 @@ export function advance(input: AdvanceInput): Advance {
         hasEffect = true
         keyState = { ...keyState, fence: effect.fence, owner: undefined }
       }
-      if ((next !== undefined || isKept) && (isAskedFor(task) || endsWithPlain(done))) {
+      if ((next !== undefined || isKept) && (isAskedFor(task) || mayEndWithPlain(done))) {
         done.push({ token: first!, at, result: unpooled(resultToKeep(task, result, stamp)) })
         task.results?.set(at, result)
       }
@@ -427,9 +427,9 @@ function stampBefore(last: StampText, others: number): StampText {
 /** The state of a key for a caller that only reads. */
 export function keyStateOf(newest: Buffer | undefined, wallMs: number): KeyState {
   const hasRecord = newest !== undefined && isSerial(newest, 0)
-  const { changed, fence, owner, precedence, lock } = hasRecord
+  const { changed, fence, owner, precedence, lock }: Omit<SerialRecord, 'since' | 'done'> = hasRecord
     ? serialStateOf(newest, 0)
-    : recordBefore(newest, NEVER)
+    : { changed: newest === undefined ? NO_STAMP : stampText(newest, CELL_STAMP_AT), fence: NEVER }
   const held = lock && heldLock(lock, false)
   const value = newest && liveValueOf(newest, 0, wallMs)
   return { value, changed, fence, owner, precedence, lock: held }
@@ -445,7 +445,8 @@ function recordBefore(newest: Buffer | undefined, forgotten: Moment): SerialReco
   // A plain write keeps no record of earlier operations, so only the write itself is known.
   const stamp = stampText(newest, CELL_STAMP_AT)
   const at = momentOf(stamp)
-  return { changed: stamp, since: at, fence: NEVER, done: [{ token: stamp, at, result: NOTHING }] }
+  const done = [{ token: stamp, at, result: plainResult(stamp) }]
+  return { changed: stamp, since: at, fence: NEVER, done }
 }
 
 function mustWait({ seesLocks, transaction }: Task, { lock }: KeyState): boolean {

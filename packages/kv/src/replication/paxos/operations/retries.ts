@@ -57,7 +57,7 @@ export function isInDoubt(
   if (retry.written === undefined || isNodeName(retry.tokens[0]!)) return false
   // A client names a plain write only in its retries. A node may have finished the first attempt in
   // a round, under a name of its own.
-  return done.some((each, index) => each.at >= began && isPlainEntry(each, index))
+  return done.some((each) => each.at >= began && isPlainEntry(each))
 }
 
 /** The earliest moment at which an attempt can have taken effect. */
@@ -95,30 +95,25 @@ export function overwrittenStamp(
   done: readonly DoneOperation[],
 ): StampText | undefined {
   if (freshFrom === undefined) return undefined
-  const later = done.find((each, index) => each.at >= freshFrom && isPlainEntry(each, index))
+  const later = done.find((each) => each.at >= freshFrom && isPlainEntry(each))
   // A name ends with 5 random bytes. With zeros before them, they are below the tags of nodes.
   return later && `${later.at}000000${tokens[0]!.slice(-10)}`
 }
 
 /**
- * Whether the record's last entry is a plain write. The next change must then be listed, even if no
+ * Whether the record may end with a plain write. The next change must then be listed, even if no
  * retry asks for it: nodes up to 0.7.0 repeat a write over a record that lists only plain writes.
+ * They do not mark the entry of a plain cell, which is a record's first.
  */
-export function endsWithPlain(done: readonly DoneOperation[]): boolean {
-  return done.length > 0 && isPlainEntry(done.at(-1)!, done.length - 1)
+export function mayEndWithPlain(done: readonly DoneOperation[]): boolean {
+  return done.length === 1 || (done.length > 0 && isPlainEntry(done.at(-1)!))
 }
 
-/** Encodes the result of a plain write that a round has run, for the record. */
+/** Encodes the result of a plain write for the record. */
 export function plainResult(stamp: StampText): Buffer {
   return Buffer.from(`00${stamp.slice(momentOf(stamp).length)}01`, 'hex')
 }
 
-/**
- * A plain cell's entry comes first, and is recognised by an `at` that equals the moment of its name.
- * Later entries need the mark in their result: there, the equality may also come from an atomic
- * operation that got its ballot and its name in the same millisecond.
- */
-function isPlainEntry({ token, at, result }: DoneOperation, index: number): boolean {
-  if (result.length === 0) return index === 0 && at === momentOf(token)
+function isPlainEntry({ result }: DoneOperation): boolean {
   return result[0] === 0 && result.length === PLAIN_RESULT_BYTES
 }
