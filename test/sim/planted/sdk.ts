@@ -29,8 +29,8 @@ export const SDK_BUGS: readonly WorkloadBug[] = [
     ),
   },
   {
-    name: 'one wiped node counts as a cluster that was founded anew',
+    name: 'the client takes a node of any cluster for its own',
     workload: 'strangers',
-    plant: around(ConnectionPool, 'mayBeFoundedAnew', () => true),
+    plant: around(ConnectionPool, 'isOwn', () => true),
   },
 ]

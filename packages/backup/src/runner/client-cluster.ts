@@ -15,7 +15,7 @@ const LOCK_TTL_MS = 30_000
 /** The `LiveCluster` that backups reach through an SDK client. It needs the grant `backup`. */
 export class ClientCluster implements LiveCluster {
   /** The highest feature level that any node has reported. A cluster's level never falls. */
-  private known = { clusterId: '', featureLevel: 0 }
+  private featureLevel = 0
 
   constructor(
     private readonly client: CassioClient,
@@ -25,9 +25,8 @@ export class ClientCluster implements LiveCluster {
   async connect(keyspace?: string): Promise<string> {
     await this.client.connect()
     if (keyspace !== undefined) await this.client.keyspace(keyspace).check()
-    // Ask a node: the client's cached map may still describe a cluster that has been replaced.
     const { clusterId, featureLevel = 0 } = await this.client.status()
-    this.learn(clusterId, featureLevel)
+    this.featureLevel = Math.max(this.featureLevel, featureLevel)
     if (clusterId !== '') return clusterId
     throw new CassioError('CASSIO_UNAVAILABLE', 'the cluster has not formed yet')
   }
@@ -56,7 +55,7 @@ export class ClientCluster implements LiveCluster {
 
   async takeCut(options: CutOptions): Promise<Cut> {
     const cut = await takeCut(this.client, this.ports, options)
-    this.learn(cut.clusterId, cut.featureLevel)
+    this.featureLevel = Math.max(this.featureLevel, cut.featureLevel)
     return cut
   }
 
@@ -69,7 +68,7 @@ export class ClientCluster implements LiveCluster {
   }
 
   report({ gaps, ...backup }: ReportedBackup): Promise<void> {
-    const takesGaps = this.known.featureLevel >= FeatureLevel.backupHealth
+    const takesGaps = this.featureLevel >= FeatureLevel.backupHealth
     return reportBackup(this.client, takesGaps ? { ...backup, gaps } : backup)
   }
 
@@ -99,13 +98,7 @@ export class ClientCluster implements LiveCluster {
   }
 
   private get hasHistory(): boolean {
-    return this.known.featureLevel >= FeatureLevel.backupLineage
-  }
-
-  private learn(clusterId: string, featureLevel: number): void {
-    const { known } = this
-    if (clusterId === known.clusterId && featureLevel < known.featureLevel) return
-    this.known = { clusterId, featureLevel }
+    return this.featureLevel >= FeatureLevel.backupLineage
   }
 
   /** Retries `call`, so that one failure does not cost a backup. */

@@ -175,7 +175,7 @@ export class Runner {
         const recentAtMs = base.latestAtMs ?? -Infinity
         const isRecent = Math.abs(nowMs - recentAtMs) < unlessWithinMs
         if (isRecent && recentAtMs !== this.ownAtMs) return { recentAtMs }
-        const saved = await this.save({ repository, lock, finder, line, base, signal }, clusterId)
+        const saved = await this.save({ repository, lock, finder, line, base, signal })
         return { ...saved, twin: line.twin, vanishedAtMs: isEmpty ? undefined : vanishedAtMs }
       })
     try {
@@ -224,7 +224,7 @@ export class Runner {
     throw interrupted()
   }
 
-  private async save(run: Run, clusterId: string): Promise<SavedBackup> {
+  private async save(run: Run): Promise<SavedBackup> {
     const { repository, line, base, signal } = run
     const startMs = this.ports.clock.monotonicMs()
     const [reason, path] = typeof base.path === 'string' ? [base.path, []] : [undefined, base.path]
@@ -243,12 +243,6 @@ export class Runner {
       signal,
     })
     const cutAtMs = this.ports.clock.wallMs()
-    if (cut.clusterId !== clusterId) {
-      // After a disaster, the client may have connected to a new cluster at the same addresses.
-      await cut.close()
-      const message = `cluster ${cut.clusterId} has taken the place of cluster ${clusterId}`
-      throw new CassioError('CASSIO_REFUSED', message, { advice: 'Try again.' })
-    }
     const written = await this.write(run, cut, cutAtMs, cut.isIncrement ? path : [], segmentsBefore)
     const { point, manifest } = written
     this.ownAtMs = point.takenAtMs

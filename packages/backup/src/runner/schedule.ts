@@ -27,7 +27,8 @@ export interface Schedule {
  * Takes a backup at each interval, until `signal` fires. A run that takes longer is followed by the
  * next without a pause. If several processes share a repository, only one backs up per interval.
  *
- * @throws CassioError for a wrong key, login, address or keyspace, if no run has succeeded yet.
+ * @throws CassioError for a wrong key, login, address or keyspace, if no run has succeeded yet;
+ * CASSIO_IDENTITY if another cluster has taken the place of this one.
  */
 export async function runSchedule(
   runner: Pick<Runner, 'announce'> & {
@@ -62,6 +63,8 @@ export async function runSchedule(
     } catch (error) {
       if (signal.aborted) return
       if (!(error instanceof CassioError)) throw error
+      // This client cannot back up the new cluster. End, so that the service is restarted.
+      if (error.code === 'CASSIO_IDENTITY') throw error
       // If a schedule has never worked, its command is probably wrong.
       if (!hasWorked && (isMistake(error.code) || refusesConnection(error.code))) throw error
       const nextInMs = Math.min(everyMs, backoffMs(failures++, RETRY_MS_MIN, RETRY_MS_MAX))

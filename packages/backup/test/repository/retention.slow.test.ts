@@ -126,16 +126,6 @@ test('retention: a new, empty cluster after a disaster: the old backups stay, an
   await expect(choosePoint(repository, { name: '../x' })).rejects.toThrow(/has no restore point/)
 })
 
-test('retention: the client turns to a new cluster during a run: the files of the old one stay', async () => {
-  const world = new World()
-  await days(world, 1)
-  const before = world.names(/^/)
-  const successor = new ModelCluster(world.simulation, 'd2'.repeat(16))
-  world.cluster.takeCut = (options) => successor.takeCut(options)
-  await expect(world.backUp({ keepMs })).rejects.toThrow(/cluster d2.* has taken the place of/)
-  expect([world.names(/^/), successor.openCuts]).toEqual([before, 0])
-})
-
 test('retention: a bucket that refuses deletes: backups go on, and a later one catches up', async () => {
   const world = new World()
   world.s3.faults.refusesDeletes = true

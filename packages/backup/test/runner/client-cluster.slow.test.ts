@@ -8,6 +8,7 @@ import { Cleanup, freePorts, LOCAL_HOST, until } from '../../../../test/integrat
 import { chooseSeed } from '../../../../test/seed'
 import { byTier, deepTest } from '../../../../test/tiers'
 import { ClientCluster, openPoint, Repository, Runner, type SavedBackup, Scratch } from '../../src'
+import { runSchedule } from '../../src/runner/schedule'
 import { all, joined, KEY } from './world'
 
 const KEYS = 2_000
@@ -112,7 +113,7 @@ test('runner: simulated nodes, a file with lists of hashes that is deleted after
   await cluster.close()
 })
 
-test('runner: a new cluster at the address of a lost one: is backed up into a folder of its own', async () => {
+test('runner: a new cluster at the address of a lost one: ends the schedule, and a restart backs it up', async () => {
   const listen = `${LOCAL_HOST}:${await freePorts(1)}`
   const start = async () => {
     const node = await startNode({
@@ -125,13 +126,21 @@ test('runner: a new cluster at the address of a lost one: is backed up into a fo
   }
   const lost = await start()
   const ports = nodePorts()
-  const client = new CassioClient({ contactPoints: [listen] })
-  cleanup.add(() => client.disconnect())
   const repository = new Repository(new MemoryBucket(), ports.random)
-  const runner = new Runner(new ClientCluster(client, ports), repository, ports)
-  await runner.backUp()
-  await lost.close()
-  await start()
+  const newRunner = () => {
+    const client = new CassioClient({ contactPoints: [listen] })
+    cleanup.add(() => client.disconnect())
+    return new Runner(new ClientCluster(client, ports), repository, ports)
+  }
+  const schedule = runSchedule(newRunner(), ports, {
+    everyMs: 100,
+    signal: new AbortController().signal,
+    onSaved: async () => void (await lost.close().then(start)),
+    onSkipped: () => {},
+    onFailure: () => {},
+  })
+  await expect(schedule).rejects.toMatchObject({ code: 'CASSIO_IDENTITY' })
+  const runner = newRunner()
   const { fullBecause } = await until('the new cluster is saved', () => runner.backUp())
   expect(fullBecause).toMatch(/the first of this cluster/)
   expect(await repository.lines()).toHaveLength(2)

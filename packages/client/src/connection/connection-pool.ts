@@ -38,8 +38,6 @@ export interface PoolOwner
     ConnectionOwner,
     'onOutput' | 'onMuchOutput' | 'onSend' | 'onAnswer' | 'onOverdue' | 'onReadingRenewed'
   > {
-  /** No node of the old cluster is left: the cluster was founded anew at the same addresses. */
-  onClusterGone(): void
   /** A node answers after all were out of reach. They may have been restored from old copies. */
   onClusterBack(): void
   /** A node has completed its handshake, and can take requests. */
@@ -68,6 +66,9 @@ export interface Locality {
  * lead to the same node, the first connection stays. A contact point that is not a member's address
  * is dialled again only while some member cannot be reached, since it may then be the only way into
  * the cluster. In a cluster with datacenters the pool keeps only the members that `locality` wants.
+ *
+ * The first map binds the pool to its cluster for good. An address that leads to another cluster
+ * counts as a failed dial, so the client goes on as soon as its own cluster is back.
  *
  * The address of a machine with lanes leads to any of them. The pool dials that address if all the
  * lanes have failed, because a firewall may block their own ports.
@@ -126,14 +127,6 @@ export class ConnectionPool implements ConnectionOwner {
     this.login = new LoginState(pool, this.source, settings.secret !== undefined)
   }
 
-  /**
-   * Whether nodes are connected, but none is known to belong to the cluster in our map. Such nodes
-   * had no cluster at their handshake, and may have founded a different cluster since.
-   */
-  get hasOnlyStrangers(): boolean {
-    return this.ready.length > 0 && !this.ready.some((node) => this.isOwn(node))
-  }
-
   /** Whether a node of the current datacenter is being dialled for the first time. */
   get isDiallingNear(): boolean {
     return this.nodesInUse.some(
@@ -162,7 +155,6 @@ export class ConnectionPool implements ConnectionOwner {
    * and dials new members.
    */
   setMap({ clusterId, members, epoch }: ClusterMap, locality?: Locality): void {
-    const isFirst = this.epoch === 0
     this.locality = locality
     this.clusterId = clusterId
     this.members = members
@@ -170,10 +162,8 @@ export class ConnectionPool implements ConnectionOwner {
     for (const node of this.connected) {
       const { connection } = node
       if (connection === undefined) continue
-      if (this.isOfOtherCluster(connection)) {
-        if (isFirst) node.unrelatedId = connection.clusterId
-        connection.close(otherClusterError())
-      } else if (this.hasLeft(connection)) connection.leave(leftError())
+      if (this.isOfOtherCluster(connection)) connection.close(otherClusterError(node))
+      else if (this.hasLeft(connection)) connection.leave(leftError())
     }
     for (const node of this.nodes.values()) {
       node.memberId = undefined
@@ -203,20 +193,18 @@ export class ConnectionPool implements ConnectionOwner {
   /**
    * Recomputes `ready` and `near`. Call it when the current datacenter has changed.
    *
-   * This alone decides who serves. A stranger, which is not known to belong to our cluster, may have
-   * founded another since its handshake. It serves only in the absence of our own nodes, and only if
-   * our cluster may have been founded anew there.
+   * This alone decides which nodes serve. A stranger had no cluster at its handshake, and is not in
+   * our map. It never serves, because it may have founded another cluster since.
    */
   regroup(): void {
     const { locality, members, connected } = this
-    const own = connected.filter((node) => this.isOwn(node))
-    for (const node of connected) {
-      if (own.includes(node)) node.isReplaced = false
-      else this.noteStranger(node)
-    }
-    const ready = own.length > 0 ? own : connected.filter((node) => this.mayBeFoundedAnew(node))
+    const ready = connected.filter((node) => this.isOwn(node))
     this.ready = ready
     this.near = ready
+    if (ready.length === 0) {
+      // No map can come now, so only a new handshake can show which cluster a stranger has joined.
+      for (const node of connected) node.connection?.close(strangerError(node))
+    }
     if (locality === undefined) return
     for (const node of ready) {
       node.datacenter = members.find(({ id }) => id === node.connection?.nodeId)?.datacenter
@@ -227,19 +215,6 @@ export class ConnectionPool implements ConnectionOwner {
   private isOwn({ connection }: PoolNode): boolean {
     if (this.clusterId === '' || connection?.clusterId === this.clusterId) return true
     return this.members.some(({ id }) => id === connection?.nodeId)
-  }
-
-  /** Call it when the address leads to a node that is not of our cluster. */
-  private noteStranger(node: PoolNode): void {
-    if (node.memberId === undefined && node.lanes === undefined) return
-    const nowMs = this.ports.clock.monotonicMs()
-    node.isReplaced ||= this.ready.some((each) => this.isOwn(each) && each.isResponsive(nowMs))
-  }
-
-  /** A wiped node beside our running cluster does not succeed it, unless most nodes were wiped. */
-  private mayBeFoundedAnew(node: PoolNode): boolean {
-    const replaced = this.members.filter(({ address }) => this.nodes.get(address)?.isReplaced)
-    return !node.isReplaced || replaced.length > this.members.length / 2
   }
 
   /** The node that is connected to this member, or else the one at its address if no stranger. */
@@ -348,23 +323,15 @@ export class ConnectionPool implements ConnectionOwner {
       return
     }
     if (this.isOfOtherCluster(connection)) {
-      // A cluster that was founded anew takes the old one's place. But a member's address may also
-      // lead to an unrelated cluster, as 127.0.0.1 does if the client comes through a tunnel.
-      if (node.failures === 0 && !node.hasServed && this.ready.length > 0) {
-        node.unrelatedId ??= connection.clusterId
-      }
-      this.noteStranger(node)
-      const mayMove = (node.isContactPoint || node.hasServed) && this.mayBeFoundedAnew(node)
-      if (this.ready.length > 0 || !mayMove || node.unrelatedId === connection.clusterId) {
-        node.hasServed = false
-        connection.close(otherClusterError())
-        return
-      }
-      this.clusterId = ''
-      this.members = []
-      this.owner.onClusterGone()
-    } else if (this.hasLeft(connection)) {
+      connection.close(otherClusterError(node))
+      return
+    }
+    if (this.hasLeft(connection)) {
       connection.close(leftError())
+      return
+    }
+    if (this.ready.length === 0 && !this.isOwn(node)) {
+      connection.close(strangerError(node))
       return
     }
     node.lastError = undefined
@@ -377,7 +344,6 @@ export class ConnectionPool implements ConnectionOwner {
     )
     this.connected = [...this.connected, node]
     this.regroup()
-    node.hasServed = this.ready.includes(node)
     if (isBack) this.owner.onClusterBack()
     this.owner.onNodeReady(welcome)
     this.onEvent?.('nodeConnected', this.eventOf(node, connection))
@@ -538,11 +504,8 @@ export class ConnectionPool implements ConnectionOwner {
   }
 
   private removeReady(node: PoolNode): void {
-    const strangers = this.connected.filter((each) => !this.ready.includes(each))
     this.connected = this.connected.filter((each) => each !== node)
     this.regroup()
-    // Before a stranger takes over, a new handshake must show which cluster it belongs to by now.
-    for (const each of strangers) if (this.ready.includes(each)) each.connection?.close(leftError())
   }
 
   /** Replaces the node's connection by its successor, which has newer credentials. */
@@ -716,6 +679,14 @@ function leftError(): CassioError {
   return closedError('the node is no longer a member of the cluster')
 }
 
-function otherClusterError(): CassioError {
-  return new CassioError('CASSIO_IDENTITY', 'the node belongs to another cluster')
+function strangerError({ address }: PoolNode): CassioError {
+  return new CassioError('CASSIO_CONNECTION', `${address} is a new node without a cluster`)
+}
+
+function otherClusterError({ address }: PoolNode): CassioError {
+  const message = `${address} belongs to another cluster than the one this client connected to`
+  const advice =
+    'Start the nodes with their own data directories, and the client goes on. ' +
+    'If the cluster was replaced on purpose, restart this program.'
+  return new CassioError('CASSIO_IDENTITY', message, { advice })
 }

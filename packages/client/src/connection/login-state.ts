@@ -22,10 +22,16 @@ export class LoginState {
     private readonly hasSecret: boolean,
   ) {}
 
-  /** The first node's error, if every node has refused the client and a retry cannot help. */
+  /**
+   * The first node's error, if every node has refused the client and a retry cannot help, or if
+   * another cluster has taken the place of ours.
+   */
   get incurable(): CassioError | undefined {
     if (this.isRenewing) return undefined
     if (this.source?.firstFailure !== undefined) return this.source.firstFailure
+    const { foreign } = this
+    // With fewer such addresses, our cluster may only be restarting, so calls wait for it.
+    if (foreign.length > [...this.pool.nodes()].length / 2) return foreign[0]
     let first: CassioError | undefined
     for (const { isRefusing, lastError } of this.pool.nodes()) {
       if (!isRefusing) return undefined
@@ -46,9 +52,21 @@ export class LoginState {
     return refusal && (this.source?.explain(refusal.lastError!) ?? refusal.lastError)
   }
 
-  /** Like `error`, but also set while new credentials are awaited. For calls that time out. */
+  /**
+   * Like `error`, but also set while new credentials are awaited, or only another cluster answers.
+   * For calls that time out.
+   */
   get lateError(): CassioError | undefined {
-    return this.pool.isConnected() ? undefined : (this.error ?? this.source?.lateError)
+    if (this.pool.isConnected()) return undefined
+    return this.error ?? this.source?.lateError ?? this.foreign[0]
+  }
+
+  /** The errors of the addresses that lead to another cluster. Empty while ours is connected. */
+  private get foreign(): CassioError[] {
+    if (this.pool.isConnected()) return []
+    return [...this.pool.nodes()].flatMap(({ lastError }) =>
+      lastError?.code === 'CASSIO_IDENTITY' ? [lastError] : [],
+    )
   }
 
   /** Whether the client was just logged out, and may be about to log in again. */

@@ -94,7 +94,7 @@ export class MapRefresher {
       this.isRefreshing = false
       // Retry only if there is no map: requests then wait, and nothing else would trigger a
       // refresh. With an old map requests continue, and the next CASSIO_STALE_MAP triggers one.
-      if (this.knownView === undefined || this.dispatcher.doubtsKeyspaces) this.refreshLater()
+      if (this.dispatcher.view === undefined || this.dispatcher.doubtsKeyspaces) this.refreshLater()
     }
     this.fetch(REFRESH_TIMEOUT_MS, undefined).then(done, done)
   }
@@ -125,11 +125,6 @@ export class MapRefresher {
     this.pollTimer?.cancel()
   }
 
-  /** The map in use, unless it may belong to a cluster that no longer exists. */
-  private get knownView(): ClusterView | undefined {
-    return this.dispatcher.pool.hasOnlyStrangers ? undefined : this.dispatcher.view
-  }
-
   private schedulePoll(): void {
     this.pollTimer = this.ports.timers.after(POLL_EVERY_MS, () => {
       this.schedulePoll()
@@ -151,7 +146,7 @@ export class MapRefresher {
     wantsLatest = false,
   ): Promise<void> {
     const { datacenters } = this
-    const known = this.dispatcher.doubtsKeyspaces ? undefined : this.knownView?.epoch
+    const known = this.dispatcher.doubtsKeyspaces ? undefined : this.dispatcher.view?.epoch
     const params: MapParams = {
       knowsDatacenters: true,
       ...(known !== undefined && { epoch: known }),
@@ -171,11 +166,10 @@ export class MapRefresher {
     const view = parseView(answer)
     const current = this.dispatcher.view
     if (current === undefined) view.checkDatacenters(datacenters)
-    const isOurs = current === undefined || view.map.clusterId === current.map.clusterId
-    const isWanted = isOurs ? view.epoch > (current?.epoch ?? 0) : this.knownView === undefined
-    if (this.dispatcher.doubtsKeyspaces && (isOurs || isWanted)) {
-      this.dispatcher.compareKeyspaces(view, isWanted)
-    } else if (isWanted) this.dispatcher.install(view)
+    else if (view.map.clusterId !== current.map.clusterId) return
+    const isNewer = view.epoch > (current?.epoch ?? 0)
+    if (this.dispatcher.doubtsKeyspaces) this.dispatcher.compareKeyspaces(view, isNewer)
+    else if (isNewer) this.dispatcher.install(view)
   }
 }
 

@@ -29,12 +29,6 @@ export class PoolNode implements Routable {
   isRefusing = false
   /** Whether the node has used TLS. If so, a claim to have no TLS counts as a downgrade attack. */
   hasHadTls = false
-  /** Whether this address has led to the cluster in use, and to no other cluster since. */
-  hasServed = false
-  /** The id of the unrelated cluster to which this address has led from the start, if any. */
-  unrelatedId: string | undefined
-  /** Whether this member's address has led to a stranger while our cluster was answering. */
-  isReplaced = false
   redial: Timer | undefined
   readonly delay = new NodeDelay()
 

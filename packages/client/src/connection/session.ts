@@ -103,7 +103,7 @@ export class Session {
     return this.link?.dispatcher.pool.login.error
   }
 
-  /** Like `loginError`, but also set while credentials are awaited. For calls that time out. */
+  /** The reason to give when a call times out: see `LoginState.lateError`. */
   get lateLoginError(): CassioError | undefined {
     return this.link?.dispatcher.pool.login.lateError
   }

@@ -167,6 +167,8 @@ export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
         isReported = true
         failure = loginError
       }
+      const { incurable } = session.dispatcher().pool.login
+      if (incurable?.code === 'CASSIO_IDENTITY') throw incurable
       // A rate limit is an answer, not silence, so it does not end a watch that has begun.
       const isLimited = (failure as CassioError).userLimit === 'requestsPerSecond'
       if (isLimited && this.hasBegun) untilMs = clock.monotonicMs() + timeoutMs

@@ -217,8 +217,8 @@ describe('client: routing', () => {
     const { world, client } = await withWipedNode('n3:9000')
     for (const name of ['n1', 'n2']) world.process(name).pause()
     await world.simulation.advance(2_000)
-    await world.failure(client.sql.write('DELETE FROM items'))
     await world.run(client.status('n3:9000'))
+    await world.failure(client.sql.write('DELETE FROM items'))
     expect(world.node('n3').requests.map(({ call }) => call.method)).toEqual(['status'])
   })
 
@@ -240,7 +240,7 @@ describe('client: routing', () => {
     },
   )
 
-  it('client: most nodes are wiped in turn for a new cluster, and the last stops: it is used', async () => {
+  it('client: most nodes are wiped in turn for a new cluster, and the last stops: calls fail', async () => {
     const world = await World.make()
     const client = await world.connected()
     const cluster = { map: clusterMap(['n1', 'n2'], 1, 2, 'anew'), cells: new Map() }
@@ -250,8 +250,9 @@ describe('client: routing', () => {
       await world.simulation.advance(3_000)
     }
     world.process('n3').kill()
-    await world.run(client.set('k', 1))
-    expect(cluster.cells.size).toBe(1)
+    await world.simulation.advance(100)
+    const { ms, result } = await world.timed(() => client.set('k', 1).catch((error) => error))
+    expect([result.code, ms, cluster.cells.size]).toEqual(['CASSIO_IDENTITY', 0, 0])
   })
 
   it.each([0, 10])(
@@ -279,32 +280,30 @@ describe('client: routing', () => {
     },
   )
 
-  it('client: a cluster founded again without the contact point: is used', async () => {
-    const world = await World.make()
-    const client = await world.connected({ contactPoints: ['n1:9000'] })
-    for (const name of ['n1', 'n2', 'n3']) world.process(name).kill()
-    world.cluster.map = clusterMap(['n2', 'n3'], 1, 2, 'anew')
-    for (const name of ['n2', 'n3']) await world.restart(name)
-    await world.run(client.set('k', 1))
-    expect(client.clusterMap().clusterId).toBe('anew')
+  it('client: another cluster at one address, and ours is down: calls wait, and name it', async () => {
+    const { world, client, other } = await withWipedNode('n1:9000')
+    for (const name of ['n1', 'n2']) world.process(name).kill()
+    await world.simulation.advance(100)
+    const error = await world.failure(client.set('k', 1))
+    expect(error).toMatchObject({ code: 'CASSIO_IDENTITY', applied: 'none' })
+    expect([error.message, other.cells.size]).toEqual([expect.stringMatching(/^n3:9000/), 0])
   })
 
-  it('client: a cluster founded again at the same addresses: is used', async () => {
+  it('client: a write is in flight when its cluster is replaced: its outcome is unknown', async () => {
     const world = await World.make()
-    world.cluster.map = clusterMap(['n1', 'n2', 'n3'], 8)
     const client = await world.connected()
-    expect(client.clusterMap().epoch).toBe(8)
+    for (const node of world.all) node.script = () => true
+    const writing = client.set('k', 1).catch((error) => error)
+    await world.simulation.advance(10)
     for (const name of ['n1', 'n2', 'n3']) world.process(name).kill()
     world.cluster.map = clusterMap(['n1', 'n2', 'n3'], 1, 3, 'anew')
     for (const name of ['n1', 'n2', 'n3']) await world.restart(name)
-    await world.run(client.setMany(keys(20).map((key) => [key, 1])))
-    expect(client.clusterMap()).toMatchObject({ clusterId: 'anew', epoch: 1 })
-    const epochs = world.all.flatMap((node) => node.ofType(MessageType.PUT)).map((r) => r.epoch)
-    expect(epochs.every((epoch) => epoch <= 1)).toBe(true)
+    expect(await world.run(writing)).toMatchObject({ code: 'CASSIO_IDENTITY', applied: 'unknown' })
+    expect(world.cluster.cells.size).toBe(0)
   })
 
   it.each([1, 8])(
-    'client: new nodes that answer before they found a cluster, after epoch %i: its map is used',
+    'client: new nodes that answer before they found a cluster, after epoch %i: they get no call',
     async (epoch) => {
       const world = await World.make()
       world.cluster.map = clusterMap(['n1', 'n2', 'n3'], epoch)
@@ -319,13 +318,9 @@ describe('client: routing', () => {
       const anew = clusterMap(['n4', 'n5', 'n6'], 1, 3, 'anew')
       const members = anew.members.map((member, i) => ({ ...member, address: `n${i + 1}:9000` }))
       world.cluster.map = { ...anew, members }
-      await world.simulation.advance(2_000)
-      await world.run(client.set('key', 1))
-      expect(client.clusterMap()).toMatchObject({ clusterId: 'anew', epoch: 1 })
-      const calls = () => world.all.flatMap((node) => node.ofType(MessageType.CALL)).length
-      const before = calls()
-      await world.simulation.advance(30_000)
-      expect(calls() - before).toBeLessThanOrEqual(1)
+      const error = await world.failure(client.set('key', 1))
+      expect([error.code, client.clusterMap().clusterId]).toEqual(['CASSIO_IDENTITY', 'c'])
+      expect(world.all.flatMap(({ requests }) => requests)).toEqual([])
     },
   )
 })
