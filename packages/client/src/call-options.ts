@@ -1,4 +1,3 @@
-import { emitWarning } from '@cassiopeia/env'
 import {
   ConsistencyLevel,
   EXPIRY_MS_MAX,
@@ -206,14 +205,20 @@ export const OptionNames = Object.freeze({
 
 /**
  * Refuses unknown option names, so that a misspelt `ttlMs` is not silently ignored.
+ * @param hints What to do instead, for options that other calls have.
  * @throws TypeError.
  */
-export function checkNames(options: object, names: ReadonlySet<string>): void {
+export function checkNames(
+  options: object,
+  names: ReadonlySet<string>,
+  hints?: ReadonlyMap<string, string>,
+): void {
   if (typeof options !== 'object' || options === null)
     throw new TypeError('options must be an object')
   for (const name of Object.keys(options)) {
     if (names.has(name)) continue
-    throw new TypeError(`${name}: no such option here; options: ${[...names].join(', ')}`)
+    const hint = hints?.get(name) ?? `options: ${[...names].join(', ')}`
+    throw new TypeError(`${name}: no such option here; ${hint}`)
   }
 }
 
@@ -354,27 +359,6 @@ export function progressOf<Report>({
 
 export function isSerial({ consistency }: ValueOptions): boolean {
   return consistency !== undefined && `${consistency}`.toUpperCase() === 'SERIAL'
-}
-
-/**
- * Warns once about each unknown option of `increment`, `update` and `outcome`. These calls have
- * always ignored such options, so an error would break existing programs.
- */
-export class UnknownOptionWarnings {
-  private readonly warned = new Set<string>()
-
-  note(call: string, options: object, names: ReadonlySet<string>): void {
-    for (const [name, value] of Object.entries(options)) {
-      if (value === undefined || names.has(name)) continue
-      const known = [...names].join(', ')
-      this.warn(`${call} has no option ${name}, and ignores it; its options: ${known}`)
-    }
-  }
-
-  warn(message: string): void {
-    if (!this.warned.has(message)) emitWarning(message)
-    this.warned.add(message)
-  }
 }
 
 /** A batch reads its options for each item, and the caller may have changed them by then. */

@@ -44,12 +44,11 @@ const KEYSPACE_CLIENTS_MAX = 256
  *
  * Calls reject with a `CassioError`. Its `code` is stable, and its `applied` says whether a write
  * may have taken effect. Any call may fail with CASSIO_TIMEOUT, CASSIO_CONNECTION,
- * CASSIO_UNAVAILABLE, CASSIO_OVERLOADED, CASSIO_UNAUTHORIZED, CASSIO_FORBIDDEN, CASSIO_ABORTED or
- * CASSIO_CLOSED. A method's comment lists its additional codes.
+ * CASSIO_UNAVAILABLE, CASSIO_OVERLOADED, CASSIO_UNAUTHORIZED, CASSIO_FORBIDDEN, CASSIO_ABORTED,
+ * CASSIO_IDENTITY or CASSIO_CLOSED. A method's comment lists its additional codes.
  *
  * Wrong arguments and unknown options cause a TypeError or RangeError: as a rejection, or thrown if
- * the call returns no promise. Only `increment`, `update` and `outcome` ignore unknown options,
- * with one warning per option.
+ * the call returns no promise.
  *
  * Buffers that you pass are copied before the call returns. Buffers that you get are yours.
  */

@@ -391,8 +391,7 @@ export abstract class KeyValueClient {
    * const [first, second] = await client.getMany<string>(['pet:3', 'pet:4'])
    */
   getMany<T = unknown>(keys: Iterable<Key>, options?: ValueOptions): Promise<(T | undefined)[]> {
-    const terms = copyOptions(options)
-    return this.runAll(keys, listOf, (key) => this.get<T>(key, terms))
+    return this.runAll(keys, listOf, options, 'value', (key, terms) => this.get<T>(key, terms))
   }
 
   /**
@@ -409,11 +408,12 @@ export abstract class KeyValueClient {
     entries: Iterable<readonly [Key, unknown]>,
     options?: WriteOptions,
   ): Promise<WriteReceipt[]> {
-    const terms = copyOptions(options)
     return this.runAll(
       entries,
       pairsOf,
-      ([key, value]) => this.set(key, value, terms),
+      options,
+      'write',
+      ([key, value], terms) => this.set(key, value, terms),
       ([key]) => key,
     )
   }
@@ -424,11 +424,12 @@ export abstract class KeyValueClient {
    * await client.delMany(['pet:3', 'pet:4'])
    */
   delMany(keys: Iterable<Key>, options?: DeleteOptions): Promise<WriteReceipt[]> {
-    const terms = copyOptions(options)
     return this.runAll(
       keys,
       listOf,
-      (key) => this.del(key, terms),
+      options,
+      'del',
+      (key, terms) => this.del(key, terms),
       (key) => key,
     )
   }
@@ -651,12 +652,17 @@ export abstract class KeyValueClient {
     return new CollectionCalls(this.core.caller, this.core.atomic, Buffer.from(encodeKey(key)))
   }
 
-  private async runAll<I, T>(
+  private async runAll<I, T, Options extends object>(
     items: Iterable<I>,
     check: (items: Iterable<I>) => I[],
-    call: (item: I) => Promise<T>,
+    options: Options | undefined,
+    kind: keyof typeof OptionNames,
+    callWith: (item: I, terms: Options | undefined) => Promise<T>,
     writtenKey?: (item: I) => Key,
   ): Promise<T[]> {
+    if (options !== undefined) checkNames(options, OptionNames[kind])
+    const terms = copyOptions(options)
+    const call = (item: I) => callWith(item, terms)
     const { caller, session, windowSize } = this.core
     const limits = { window: windowSize, isFull: () => session.isFull, isRead: !writtenKey }
     const all = check(items)

@@ -1,6 +1,9 @@
 // biome-ignore lint/style/noRestrictedImports: the comparison reaches nothing outside.
 import { isDeepStrictEqual } from 'node:util'
 import type { MembersParams, MembersRequest } from '@cassiopeia/protocol'
+import { checkNames } from '../call-options'
+
+const NAMES: ReadonlySet<string> = new Set(['action', 'change', 'wish', 'epoch', 'isRepeat'])
 
 /** The argument of `client.members`. */
 export interface MembersOptions extends MembersParams {
@@ -15,9 +18,11 @@ export type MembersWish = MembersRequest
 
 /**
  * Converts the options to the wire format, in which `change` is called `wish`.
- * @throws TypeError if `change` and `wish` are both given, and differ.
+ * @throws TypeError for an unknown option, or if `change` and `wish` are both given, and differ.
  */
-export function membersParams({ change, ...params }: MembersOptions): MembersParams {
+export function membersParams(options: MembersOptions): MembersParams {
+  checkNames(options, NAMES)
+  const { change, ...params } = options
   if (change === undefined) return params
   if (params.wish !== undefined && !isDeepStrictEqual(change, params.wish)) {
     throw new TypeError('wish is the former name of change, and they differ: give only change')

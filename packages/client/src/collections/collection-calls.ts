@@ -68,8 +68,10 @@ export class CollectionCalls<Item> {
   }
 
   /** Like `change`, for a command that returns a count. With no `args` it sends nothing. */
-  async count(name: CollectionChange, args: Buffer[], options?: CallOptions): Promise<number> {
-    return args.length === 0 ? 0 : Number(String(await this.change(name, args, options)))
+  async count(name: CollectionChange, args: Buffer[], options: CallOptions = {}): Promise<number> {
+    if (args.length > 0) return Number(String(await this.change(name, args, options)))
+    checkNames(options, OptionNames.call)
+    return 0
   }
 
   /** Iterates over the collection in pages. Throws if the collection is not of this `type`. */

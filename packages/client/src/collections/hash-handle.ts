@@ -1,4 +1,4 @@
-import type { CallOptions, ReadOptions } from '../call-options'
+import { type CallOptions, checkNames, OptionNames, type ReadOptions } from '../call-options'
 import type { ItemsOptions } from '../keys/items'
 import { pairsOf } from '../keys/lists'
 import {
@@ -28,8 +28,9 @@ export class HashHandle<Item extends string | Buffer = string> {
   /** The values of up to 10,000 fields, in the order given. */
   async getMany(
     fields: readonly (string | Uint8Array)[],
-    options?: ReadOptions,
+    options: ReadOptions = {},
   ): Promise<(Item | undefined)[]> {
+    checkNames(options, OptionNames.read)
     const args = allBytesOf(fields)
     if (args.length === 0) return []
     const values = (await this.calls.read('hmget', args, options)) as Reply[]

@@ -10,7 +10,7 @@ import {
   stampText,
   ValueKind,
 } from '@cassiopeia/protocol'
-import { type CallOptions, checkNames, expiresAtOf, ttlOf } from '../call-options'
+import { type CallOptions, checkNames, expiresAtOf, OptionNames, ttlOf } from '../call-options'
 import type { Caller } from '../dispatch/caller'
 import { explainUnsupported } from '../failures'
 import { StoredValue } from './stored-value'
@@ -62,6 +62,7 @@ export class StagedCollection {
    * if the cluster's feature level is below 3; CASSIO_VALUE_TOO_LARGE.
    */
   async append(page: StoredValue, options: CallOptions = {}): Promise<void> {
+    checkNames(options, OptionNames.call)
     if (!(page instanceof StoredValue) || page.kind !== 'dataType') {
       throw new TypeError("a page is a StoredValue of the kind 'dataType'")
     }
@@ -104,6 +105,7 @@ export class StagedCollection {
 
   /** Drops the pages now instead of in an hour. The key is not changed. */
   async discard(options: CallOptions = {}): Promise<void> {
+    checkNames(options, OptionNames.call)
     await this.send({ do: 'discard' }, options)
   }
 

@@ -54,10 +54,8 @@ it('client: atomic writes at ALL: they wait for every replica, and are refused w
   expect(await outcomesOf(stuck, client.get('k', quick))).toEqual(['none', 'done'])
   expect(await cluster.run(strict.coordination.once('job', () => 7))).toBe(7)
 
-  const warn = jest.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  await cluster.run(client.increment('n', 1, { consistency: 'AL' as never }))
-  expect(warn.mock.calls[0]![0]).toMatch('unknown consistency level AL')
-  warn.mockRestore()
+  const misspelt = client.increment('n', 1, { consistency: 'AL' as never })
+  await expect(misspelt).rejects.toThrow(RangeError)
   await cluster.run(Promise.all([client.disconnect(), strict.disconnect()]))
   await cluster.close()
 })

@@ -168,23 +168,13 @@ describe('increment', () => {
     })
   })
 
-  it('wrong options: refused; unknown ones: ignored with one warning each', async () => {
-    const warn = jest.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  it('wrong options: refused', async () => {
     await withCluster({ nodes: 1, seed: 51 }, async (cluster) => {
       const client = await connectClient(cluster)
       for (const wrong of [{ min: 0.5 }, { max: '7' }, { min: 2, max: 1 }, { ttlMs: 0 }]) {
         const call = client.increment('n', 1, wrong as never)
         expect(await failure(call)).toBeInstanceOf(RangeError)
       }
-      const misspelt = { tllMs: 1_000, ifAbsent: true, ttlMs: undefined } as object
-      for (let i = 0; i < 3; i += 1) await cluster.run(client.increment('n', 1, misspelt))
-      await cluster.run(client.update('n', () => 7, { ttlMs: 5 } as object))
-      expect(warn.mock.calls.map(([message]) => message)).toEqual([
-        expect.stringMatching(/^increment has no option tllMs, .*its options: .*ttlMs/),
-        expect.stringMatching(/^increment has no option ifAbsent/),
-        expect.stringMatching(/^update has no option ttlMs/),
-      ])
-      expect(await cluster.run(client.get('n'))).toBe(7)
     })
   })
 })

@@ -1,6 +1,6 @@
-import { emitWarning, type TuningChoice } from '@cassiopeia/env'
+import type { TuningChoice } from '@cassiopeia/env'
 import { NODE_OPTIONS, type NodeOptions } from '@cassiopeia/kv'
-import { nearest } from '@cassiopeia/protocol'
+import { nearest, wrongOptions } from '@cassiopeia/protocol'
 
 /** Options of a node that the test cluster sets itself. */
 type OwnOptions = 'listen' | 'members' | 'dataDirectory' | 'advertise' | 'ports' | 'onFatal'
@@ -51,9 +51,6 @@ export interface SimulatedClusterOptions extends ClusterOptions {
   readonly virtualDate?: boolean | undefined
 }
 
-// Test clusters warn about options that have no effect. An error would break existing tests. But
-// without a warning, a test with a misplaced `secret` would pass although its nodes have no secret.
-
 const SIMULATION_OPTIONS = ['seed', 'tuning', 'virtualTimers', 'virtualDate', 'latencyMs']
 const CLUSTER_OPTIONS = [
   'nodes',
@@ -73,26 +70,25 @@ const OVERWRITTEN: readonly string[] = [
   'onFatal',
 ] satisfies (keyof NodeOptions)[]
 
-/** Warns about each option that `startCluster` ignores. Values are never shown. */
-export function warnOfClusterOptions(options: {
+/** @throws CassioError CASSIO_CONFIG for options that would have no effect. It shows no values. */
+export function checkClusterOptions(options: {
   readonly simulated?: boolean
   readonly node?: object
 }): void {
-  for (const name of givenNames(options)) {
-    if (!CLUSTER_OPTIONS.includes(name)) {
-      emitWarning(`startCluster has no option ${name}, and ignores it; ${hintFor(name)}`)
-    } else if (SIMULATION_OPTIONS.includes(name) && options.simulated !== true) {
-      emitWarning(`startCluster ignores ${name} without simulated: true`)
-    }
-  }
-  warnOfNodeOptions(options.node ?? {})
+  const violations = givenNames(options).flatMap((name) => {
+    if (!CLUSTER_OPTIONS.includes(name)) return `${name} is not an option (${hintFor(name)})`
+    const needsSimulation = SIMULATION_OPTIONS.includes(name) && options.simulated !== true
+    return needsSimulation ? `${name} needs simulated: true` : []
+  })
+  if (violations.length > 0) throw wrongOptions('cluster', violations)
+  checkNodeOptions(options.node)
 }
 
-/** Warns about each node option that the cluster overwrites. `startNode` refuses unknown ones. */
-export function warnOfNodeOptions(options: object): void {
-  for (const name of givenNames(options).filter((each) => OVERWRITTEN.includes(each))) {
-    emitWarning(`a test cluster ignores the node option ${name}, which it sets itself`)
-  }
+/** @throws CassioError CASSIO_CONFIG for node options that the cluster sets itself. */
+export function checkNodeOptions(options: object = {}): void {
+  const names = givenNames(options).filter((name) => OVERWRITTEN.includes(name))
+  const violations = names.map((name) => `a test cluster sets ${name} itself`)
+  if (violations.length > 0) throw wrongOptions('node', violations)
 }
 
 function givenNames(options: object): string[] {

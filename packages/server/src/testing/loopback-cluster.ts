@@ -13,7 +13,7 @@ import { startNode } from '../layers/start-node'
 import { clusterCa } from './cluster-ca'
 import { type ClusterLayout, NodeSites } from './cluster-layout'
 import type { ClusterOptions } from './cluster-options'
-import { warnOfNodeOptions } from './cluster-options'
+import { checkNodeOptions } from './cluster-options'
 import { MemberChanges } from './member-changes'
 import { until } from './until'
 
@@ -108,6 +108,7 @@ export class LoopbackCluster {
    * @param changes Options for this node, which override those of all nodes.
    */
   async restart(index: number, changes: ClusterOptions['node'] = {}): Promise<void> {
+    checkNodeOptions(changes)
     const node = await this.startNode(index, changes)
     await node.formed
     await this.whenConnected()
@@ -172,7 +173,6 @@ export class LoopbackCluster {
   }
 
   private async startNode(index: number, changes: Partial<NodeOptions> = {}): Promise<Node> {
-    warnOfNodeOptions(changes)
     const node = await startNode({
       nodesOnMachine: this.contactPoints.length,
       ...this.options,

@@ -6,6 +6,7 @@ import type {
   MembersParams,
   MembersRequest,
 } from '@cassiopeia/protocol'
+import { checkNodeOptions } from './cluster-options'
 
 const POLL_INTERVAL_MS = 50
 /** A change that takes longer than this has failed. */
@@ -26,6 +27,7 @@ export class MemberChanges {
   constructor(private readonly cluster: ChangingCluster) {}
 
   async add(changes: Partial<NodeOptions> = {}): Promise<number> {
+    checkNodeOptions(changes)
     const index = await this.cluster.startNewcomer(changes)
     await this.change({ add: [this.address(index)] })
     return index
@@ -42,6 +44,7 @@ export class MemberChanges {
   }
 
   async replace(index: number, changes: Partial<NodeOptions> = {}): Promise<number> {
+    checkNodeOptions(changes)
     await this.cluster.end(index)
     const replacement = await this.cluster.startNewcomer(changes)
     await this.change({ replace: [{ old: this.address(index), by: this.address(replacement) }] })

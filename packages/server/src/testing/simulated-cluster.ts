@@ -11,7 +11,7 @@ import { startNode } from '../layers/start-node'
 import { clusterCa } from './cluster-ca'
 import { type ClusterLayout, NodeSites } from './cluster-layout'
 import type { ClusterOptions } from './cluster-options'
-import { warnOfNodeOptions } from './cluster-options'
+import { checkNodeOptions } from './cluster-options'
 import { LongLinks } from './long-links'
 import { LoopbackBridge } from './loopback-bridge'
 import { MemberChanges } from './member-changes'
@@ -206,7 +206,8 @@ export class SimulatedCluster {
    * in `run`.
    * @param changes Options for this node, which override those of all nodes.
    */
-  restart(index: number, changes: ClusterOptions['node'] = {}): Promise<void> {
+  async restart(index: number, changes: ClusterOptions['node'] = {}): Promise<void> {
+    checkNodeOptions(changes)
     this.kill(index)
     return new Promise((resolve, reject) => {
       const stopWatching = this.simulation.onStandstill(() => reject(standstillError()))
@@ -341,7 +342,6 @@ export class SimulatedCluster {
     ports: Ports,
     changes: Partial<NodeOptions> = {},
   ): Promise<Node> {
-    warnOfNodeOptions(changes)
     const own = this.sites.place(index, changes)
     this.longLinks.place(this.nameOf(index), own.datacenter ?? 'dc1')
     const node = await startNode({

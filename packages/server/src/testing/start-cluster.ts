@@ -1,8 +1,8 @@
 import { layoutOf } from './cluster-layout'
 import {
   type ClusterOptions,
+  checkClusterOptions,
   type SimulatedClusterOptions,
-  warnOfClusterOptions,
 } from './cluster-options'
 import { LoopbackCluster } from './loopback-cluster'
 import { SimulatedCluster } from './simulated-cluster'
@@ -16,9 +16,8 @@ import { SimulatedCluster } from './simulated-cluster'
  * network and disks are simulated: time passes only in `advance` and `run`, links can be cut, nodes
  * can be killed and paused, and the seed replays everything.
  *
- * Options that have no effect, such as `secret` outside of `node`, cause a process warning.
- *
- * @throws CassioError CASSIO_CONFIG
+ * @throws CassioError CASSIO_CONFIG, also for an option that would have no effect, such as `secret`
+ *   outside of `node`.
  * @example
  * import { CassioClient } from '@cassiopeia/client'
  * import { startCluster } from '@cassiopeia/server'
@@ -40,7 +39,7 @@ export async function startCluster(
 export async function startCluster(
   options: SimulatedClusterOptions | (ClusterOptions & { readonly simulated?: false }) = {},
 ): Promise<SimulatedCluster | LoopbackCluster> {
-  warnOfClusterOptions(options)
+  checkClusterOptions(options)
   const layout = layoutOf(options)
   if (options.simulated !== true) return LoopbackCluster.startIn(layout)
   const world = {

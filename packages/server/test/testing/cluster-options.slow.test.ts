@@ -1,54 +1,39 @@
-import { deepTest } from '../../../../test/tiers'
 import { startCluster } from '../../src'
 
-describe('test clusters: ignored options', () => {
-  let warn: jest.SpyInstance
-  const warnings = () => warn.mock.calls.map(([message]) => message as string)
-
-  beforeEach(() => {
-    warn = jest.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  })
-
-  afterEach(() => warn.mockRestore())
-
+describe('test clusters: options without effect', () => {
   async function startAndClose(options: object): Promise<void> {
     await (await startCluster({ nodes: 1, ...options })).close()
   }
 
   test.each<[object, RegExp]>([
-    [{ secret: 'hidden' }, /no option secret, and ignores it; .* node: \{ secret \}$/],
-    [{ replicationfactor: 1 }, /no option replicationfactor.* node: \{ replicationFactor \}$/],
-    [{ sead: 7 }, /no option sead, and ignores it; did you mean seed\?$/],
-    [
-      { colour: 1 },
-      /no option colour, .*; its options: nodes, datacenters, cassandra, node, simulated, seed, tuning, virtualTimers, virtualDate, latencyMs$/,
-    ],
-    [{ members: ['a:1'] }, /no option members, and ignores it; its options/],
-    [{ node: { dataDirectory: '/kept' } }, /ignores the node option dataDirectory/],
-    [{ simulated: false, seed: 7 }, /ignores seed without simulated: true$/],
-  ])('startCluster: %j: one warning, and the cluster starts', async (options, warning) => {
-    await startAndClose({ simulated: true, ...options })
-    expect(warnings()).toEqual([expect.stringMatching(warning)])
-    expect(warnings()[0]).not.toContain('hidden')
+    [{ secret: 'hidden' }, /: secret is not an option .* node: \{ secret \}\)$/],
+    [{ replicationfactor: 1 }, /node: \{ replicationFactor \}/],
+    [{ sead: 7, colour: 1 }, /did you mean seed\?.*colour is not an option \(its options: nodes,/],
+    [{ members: ['a:1'] }, /members is not an option \(its options/],
+    [{ node: { dataDirectory: '/kept' } }, /sets dataDirectory itself/],
+    [{ simulated: false, seed: 7 }, /seed needs simulated: true$/],
+  ])('startCluster: %j: refused', async (options, message) => {
+    await expect(startAndClose({ simulated: true, ...options })).rejects.toThrow(message)
   })
 
-  test('startCluster: known options, and unknown ones that are undefined: no warning', async () => {
+  test('startCluster: known options, and unknown ones that are undefined: it starts', async () => {
     const node = { replicationFactor: 1, listen: undefined }
     await startAndClose({ simulated: true, seed: 2, tuning: 'drawn', node, secret: undefined })
     await startAndClose({ seed: undefined })
-    expect(warnings()).toEqual([])
   })
 
-  deepTest('restart and add: an option that the cluster sets itself: a warning each', async () => {
-    const simulated = await startCluster({ simulated: true, nodes: 1 })
-    await simulated.run(simulated.restart(0, { listen: 'a:1' } as object))
-    await simulated.run(simulated.add({ onFatal: () => {} } as object))
-    await simulated.close()
-    const real = await startCluster({ nodes: 1 })
-    await real.stop(0)
-    await real.restart(0, { dataDirectory: '/kept' } as object).finally(() => real.close())
-    const names = warnings().map((text) => /node option (\w+)/.exec(text)?.[1])
-    expect(names).toEqual(['listen', 'onFatal', 'dataDirectory'])
+  test('restart, add and replace: an option that the cluster sets: nothing changes', async () => {
+    const cluster = await startCluster({ simulated: true, nodes: 1 })
+    const wrong = { listen: 'a:1' } as object
+    const calls = [
+      () => cluster.restart(0, wrong),
+      () => cluster.add(wrong),
+      () => cluster.replace(0, wrong),
+    ]
+    for (const call of calls)
+      await expect(cluster.run<unknown>(call)).rejects.toThrow('sets listen')
+    expect([cluster.isRunning(0), cluster.contactPoints.length]).toEqual([true, 1])
+    await cluster.close()
   })
 
   test('startCluster: an unknown option in node: refused', async () => {
