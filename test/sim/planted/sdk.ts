@@ -2,6 +2,7 @@ import { ConnectionPool } from '../../../packages/client/src/connection/connecti
 import { OpenCalls } from '../../../packages/client/src/connection/open-calls'
 import { Admission } from '../../../packages/client/src/dispatch/admission'
 import { isUpkeep } from '../../../packages/client/src/dispatch/call-terms'
+import { StoredParts } from '../../../packages/client/src/schemas/stored-parts'
 import { ChangePeriod } from '../../../packages/client/src/transactions/change-period'
 import type { WorkloadBug } from '../small-workload'
 import { around } from './planted-bug'
@@ -27,6 +28,16 @@ export const SDK_BUGS: readonly WorkloadBug[] = [
     plant: around(ChangePeriod, 'track', (_, track, get) =>
       new Error().stack!.includes('draft.ts') ? track(get) : get,
     ),
+  },
+  {
+    name: 'a typed update erases the fields that its schema does not know',
+    workload: 'versions',
+    plant: around(StoredParts, 'restorations', () => []),
+  },
+  {
+    name: 'a typed update does not notice that items have moved',
+    workload: 'versions',
+    plant: around(StoredParts, 'follow', () => {}),
   },
   {
     name: 'the client takes a node of any cluster for its own',

@@ -4,9 +4,16 @@ import { playCrowd } from './crowds'
 import { playHandover } from './handovers'
 import { playSchemas } from './schemas'
 import { playStranger } from './strangers'
+import { playVersions } from './versions'
 
 testWorkloads(
   'sdk',
-  { crowds: playCrowd, handovers: playHandover, schemas: playSchemas, strangers: playStranger },
+  {
+    crowds: playCrowd,
+    handovers: playHandover,
+    schemas: playSchemas,
+    strangers: playStranger,
+    versions: playVersions,
+  },
   SDK_BUGS,
 )

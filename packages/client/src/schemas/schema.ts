@@ -2,6 +2,8 @@
 import { isDeepStrictEqual } from 'node:util'
 import { CassioError, decodeValue, encodeValue } from '@cassiopeia/protocol'
 import type { Key } from '../keys/keys'
+import { type Origin, type Restoration, StoredParts } from './stored-parts'
+import { inputWhereConverted } from './value-parts'
 
 /** A schema of any library that follows Standard Schema 1, such as zod, valibot or ArkType. */
 export interface StandardSchema<Input = unknown, Output = Input> {
@@ -41,6 +43,18 @@ export type Soon<Value> = Value | Promise<Value>
 /** A message lists this many issues. The error's `cause` has all. */
 const ISSUES_SHOWN_MAX = 3
 
+/** What a read returns for a value that was stored in place of the schema's output. */
+type Reading = 'same' | 'changed' | 'refused'
+
+/** A value that was read in order to be changed. */
+export interface Basis {
+  /** The schema's output. */
+  readonly value: unknown
+  /** A copy of that output. Absent if it is the stored value itself, or cannot be stored. */
+  readonly copy?: unknown
+  readonly origin?: Origin
+}
+
 /** Calls `next` in the same turn if `value` is there already, so that calls keep their order. */
 export function andThen<Value, Next>(
   value: Value | PromiseLike<Value>,
@@ -70,76 +84,152 @@ export class ValueChecker {
     return stored === undefined ? undefined : this.parse(key, stored, 'the stored value')
   }
 
+  /** Like `read`, and notes in `parts` what a later `write` needs to keep the rest of the value. */
+  readToChange(key: Key, stored: unknown, parts: StoredParts): Soon<Basis> {
+    if (stored === undefined) return { value: undefined }
+    // A transform may change its input in place, so the schema gets a copy.
+    return andThen(this.read(key, asStored(stored)), (value) => {
+      const copy = isDeepStrictEqual(value, stored) ? undefined : copyOf(value)
+      return { value, copy, origin: parts.note(stored, value) }
+    })
+  }
+
   /**
-   * Returns what to store, so that `read` gives the schema's output for `given`. The first choice is
-   * the output itself, which keeps generated defaults and lacks stripped fields. If a read would
-   * refuse or change it, as after a transform, the choices are the output's fields with the given
-   * values, and then `given`. If a read of `given` would generate other defaults, the output's
-   * fields are stored beside the given ones, which a transform may have renamed.
-   * @throws CassioError CASSIO_INVALID, also if no read could accept the value.
+   * Returns what to store, so that `read` gives the schema's output for `value`. That is the output
+   * itself, with its defaults and without stripped fields.
+   *
+   * A schema must not change its own output. Otherwise its transform would apply again whenever a
+   * program writes back what it has read. A schema may refuse its output, as one does that converts
+   * text to a Date. The converted parts are then stored as they were given.
+   * @param basis The value that this one was made from. Its unchanged and unknown parts are kept.
+   * @throws CassioError CASSIO_INVALID.
    */
-  write(key: Key, value: unknown): Soon<unknown> {
-    // A transform may change its input in place, so `given` is a copy that the schema never sees.
-    const copy = attempt(
-      () => asStored(value),
-      () => undefined,
-    )
+  write(key: Key, value: unknown, basis?: Basis, parts = new StoredParts()): Soon<unknown> {
+    // The schema or the caller may change `value` in place, so `given` is a copy that neither sees.
+    const copy = copyOf(value)
     const given = copy ?? value
     const isExact = copy !== undefined && isDeepStrictEqual(copy, value)
-    // The caller may change its value during an async check, so an exact copy replaces the value.
+    parts.follow(value, given)
     return andThen(this.parse(key, isExact ? asStored(copy) : value, 'the new value'), (output) => {
-      if (isExact && isDeepStrictEqual(output, given)) return given
-      const choose = (choice: unknown, otherwise: () => Soon<unknown>) =>
-        andThen(this.readsAs(choice, output), (fits) => (fits ? choice : otherwise()))
-      const asGiven = () =>
-        andThen(this.parse(key, asStored(given), 'once stored, the new value'), () => given)
-      // The copy lacks what the schema has read through the getters of a class.
-      const withGetters = () =>
-        isExact ? asGiven() : choose(withGivenValues(output, value), asGiven)
-      const withAllFields = () => choose(withGivenValues(output, given, true), withGetters)
-      return choose(output, () =>
-        choose(withGivenValues(output, given), () => choose(given, withAllFields)),
+      const isAsGiven = isExact && isDeepStrictEqual(output, given)
+      return andThen(isAsGiven ? given : this.storable(key, given, output), (fresh) => {
+        if (!parts.differsFromStored) return fresh
+        const seen = basis?.copy
+        return andThen(seen === undefined ? 'same' : this.reading(seen, seen), (reading) => {
+          if (reading === 'changed') throw this.unstable(key)
+          const box = [asStored(fresh)]
+          const kept = parts.restorations(basis?.origin, given, box)
+          if (kept === undefined) throw this.ambiguous(key)
+          return andThen(this.restore(key, box, kept, output), () => box[0])
+        })
+      })
+    })
+  }
+
+  /** Returns a value that is read back as `output`. */
+  private storable(key: Key, given: unknown, output: unknown): Soon<unknown> {
+    const converted = (withDefaults: boolean, otherwise: (form: unknown) => Soon<unknown>) => {
+      const form = inputWhereConverted(output, given, withDefaults)
+      return andThen(this.reading(form, output), (is) => (is === 'same' ? form : otherwise(form)))
+    }
+    const refuse = (form: unknown) =>
+      andThen(this.parse(key, asStored(form), 'once stored, the new value'), () => {
+        throw this.unstable(key)
+      })
+    return andThen(this.reading(output, output), (reading) => {
+      if (reading === 'same') return output
+      if (reading === 'changed') throw this.unstable(key)
+      // A default that has been converted is refused too. Each read then supplies it again.
+      return converted(true, () => converted(false, refuse))
+    })
+  }
+
+  /**
+   * Puts stored parts back into `box[0]`. A part that would change what a read returns is left out:
+   * the schema knows it, as one does that has renamed a field.
+   */
+  private restore(key: Key, box: unknown[], parts: Restoration[], output: unknown): Soon<void> {
+    if (parts.length === 0) return
+    const undos = parts.map((apply) => apply())
+    return andThen(this.validate(key, asStored(box[0]), 'the new value'), (result) => {
+      if (readingOf(result, output) === 'same') return
+      for (const undo of undos) undo()
+      if (parts.length === 1) return
+      const half = Math.floor(parts.length / 2)
+      return andThen(this.restore(key, box, parts.slice(0, half), output), () =>
+        this.restore(key, box, parts.slice(half), output),
       )
     })
   }
 
-  /** Whether a read would return `output` if `value` were stored. */
-  private readsAs(value: unknown, output: unknown): Soon<boolean> {
-    const compare = (again: SchemaResult<unknown>) =>
-      !again.issues &&
-      attempt(
-        () => isDeepStrictEqual(asStored(again.value), asStored(output)),
-        // A transform may return what cannot be stored, such as a RegExp.
-        () => isDeepStrictEqual(again.value, output),
-      )
-    // A transform may throw at its own output.
+  /** Compares `output` with what a read would return if `value` were stored. */
+  private reading(value: unknown, output: unknown): Soon<Reading> {
     return attempt(
-      () => andThen(this.schema['~standard'].validate(asStored(value)), compare),
-      () => false,
+      () =>
+        andThen(this.schema['~standard'].validate(asStored(value)), (result) =>
+          readingOf(result, output),
+        ),
+      (error) => {
+        if (error instanceof CassioError) throw error
+        // The value cannot be stored, or a transform throws at its own output.
+        return 'refused'
+      },
     )
   }
 
   private parse(key: Key, value: unknown, what: string): Soon<unknown> {
-    const refuse = (reason: string, cause: unknown): never => {
-      const name = JSON.stringify([this.prefix, key].map((part) => Buffer.from(part)).join(''))
-      const message = `${what} of ${name} does not fit the schema: ${reason}`
-      const advice = 'Correct the value, or change the schema so that it accepts the value.'
-      throw new CassioError('CASSIO_INVALID', message, { advice }, { cause })
-    }
-    const verdict = attempt<SchemaResult<unknown>>(
+    return andThen(this.validate(key, value, what), (result) => {
+      if (!result.issues) return result.value
+      const shown = result.issues.slice(0, ISSUES_SHOWN_MAX)
+      throw this.misfit(key, what, shown.map(describeIssue).join('; '), result.issues)
+    })
+  }
+
+  private validate(key: Key, value: unknown, what: string): Soon<SchemaResult<unknown>> {
+    return attempt<SchemaResult<unknown>>(
       () => this.schema['~standard'].validate(value),
       (error) => {
         // An async check may have called the cluster, and that failure says nothing of the value.
         if (error instanceof CassioError) throw error
-        return refuse(`it threw ${error}`, error)
+        throw this.misfit(key, what, `it threw ${error}`, error)
       },
     )
-    return andThen(verdict, (result: SchemaResult<unknown>) => {
-      if (!result.issues) return result.value
-      const shown = result.issues.slice(0, ISSUES_SHOWN_MAX)
-      return refuse(shown.map(describeIssue).join('; '), result.issues)
-    })
   }
+
+  private misfit(key: Key, what: string, reason: string, cause: unknown): CassioError {
+    const message = `${what} of ${this.nameOf(key)} does not fit the schema: ${reason}`
+    const advice = what.startsWith('once stored')
+      ? 'Let the schema accept its own output as plain data, or transform values outside of it.'
+      : 'Correct the value, or change the schema so that it accepts the value.'
+    return new CassioError('CASSIO_INVALID', message, { advice }, { cause })
+  }
+
+  private unstable(key: Key): CassioError {
+    const message = `${this.nameOf(key)} cannot be written: the schema changes its own output`
+    const advice = 'Move the transform out of the schema, and apply it before you write.'
+    return new CassioError('CASSIO_INVALID', message, { advice })
+  }
+
+  private ambiguous(key: Key): CassioError {
+    const message =
+      `${this.nameOf(key)} cannot be written: items of a list have fields that the schema does ` +
+      'not know, and it is unclear which new items they belong to'
+    const advice =
+      'Change the items in place, or remove and add items in separate updates. ' +
+      'To give up those fields, replace the value with set.'
+    return new CassioError('CASSIO_INVALID', message, { advice })
+  }
+
+  private nameOf(key: Key): string {
+    return JSON.stringify([this.prefix, key].map((part) => Buffer.from(part)).join(''))
+  }
+}
+
+function readingOf(result: SchemaResult<unknown>, output: unknown): Reading {
+  if (result.issues) return 'refused'
+  // A transform may return what cannot be stored, such as a RegExp.
+  const [read, wanted] = [result.value, output].map((value) => copyOf(value) ?? value)
+  return isDeepStrictEqual(read, wanted) ? 'same' : 'changed'
 }
 
 /** Like try and catch, for work that may be async. */
@@ -158,32 +248,11 @@ function asStored(value: unknown): unknown {
   return decodeValue(kind, bytes)
 }
 
-/**
- * Returns the fields of `output` at every depth, with the values of `given` where it has them.
- * @param keepsAll Whether the fields that only `given` has are returned too.
- */
-function withGivenValues(output: unknown, given: unknown, keepsAll = false): unknown {
-  if (given === undefined) return output
-  if (Array.isArray(output) && Array.isArray(given)) {
-    return given.map((item, i) => withGivenValues(output[i], item, keepsAll))
-  }
-  if (output instanceof Set && given instanceof Set) {
-    return new Set(withGivenValues([...output], [...given], keepsAll) as unknown[])
-  }
-  if (output instanceof Map && given instanceof Map) {
-    return new Map(
-      Array.from(given, ([name, item]) => [
-        name,
-        withGivenValues(output.get(name), item, keepsAll),
-      ]),
-    )
-  }
-  const isRecord = (value: unknown): value is Record<string, unknown> =>
-    Object.prototype.toString.call(value) === '[object Object]'
-  if (!isRecord(output) || !isRecord(given)) return given
-  const names = Object.keys(keepsAll ? { ...output, ...given } : output)
-  return Object.fromEntries(
-    names.map((name) => [name, withGivenValues(output[name], given[name], keepsAll)]),
+/** Like `asStored`, but undefined for a value that cannot be stored. */
+function copyOf(value: unknown): unknown {
+  return attempt(
+    () => asStored(value),
+    () => undefined,
   )
 }
 

@@ -44,7 +44,10 @@ export interface TypedClient<Value, Input = Value> {
   set(key: Key, value: Input, options?: WriteOptions): Promise<WriteReceipt>
   /** Sets many keys, like `client.setMany`. If the schema refuses one value, none is sent. */
   setMany(entries: Iterable<readonly [Key, Input]>, options?: WriteOptions): Promise<WriteReceipt[]>
-  /** Replaces a value atomically by what `change` returns, like `client.update`. */
+  /**
+   * Replaces a value atomically by what `change` returns, like `client.update`. Stored fields that
+   * the schema does not know are kept.
+   */
   update(
     key: Key,
     change: (value: Value | undefined) => Input | undefined | PromiseLike<Input | undefined>,
@@ -94,6 +97,6 @@ export interface TypedTransaction<Value, Input = Value>
   extends Pick<OpenTransaction, 'del' | 'keyspace'> {
   /** Reads a key. The transaction commits only if the key has not changed since. */
   get(key: Key): Promise<Value | undefined>
-  /** Sets a key when the transaction commits. */
+  /** Sets a key when the transaction commits. After a `get`, it keeps what `update` keeps. */
   set(key: Key, value: Input, options?: TransactionWriteOptions): void
 }

@@ -76,14 +76,24 @@ test.each([undefined, 30])('schemas: delay %s: every call checks its values', (m
   }),
 )
 
-test('schemas: a transform: reads apply it once', () =>
+test.each([undefined, 2])('schemas: delay %s: a transform of its own output: no write', (ms) =>
   cluster.run(async () => {
-    const schema = schemaOf(undefined, (n) => ({ n: n * 100 }))
+    const schema = schemaOf(
+      () => ms,
+      (n) => ({ n: n * 100 }),
+    )
     const cents = client.keyspace('default').withPrefix('b:', { schema })
-    await cents.set('k', { n: 2 })
-    expect(await cents.get('k')).toEqual({ n: 200 })
-    expect(await cents.update('k', () => ({ n: 3 }))).toEqual({ n: 300 })
-  }))
+    await client.set('b:k', { n: 2 })
+    const writes = [
+      () => cents.set('k', { n: 3 }),
+      () => cents.setMany([['k', { n: 3 }]]),
+      () => cents.update('k', (count) => count),
+      () => cents.transaction(async (t) => t.set('k', (await t.get('k'))!)),
+    ]
+    for (const write of writes) await expect(write()).rejects.toThrow('changes its own output')
+    expect([await client.get('b:k'), await cents.get('k')]).toEqual([{ n: 2 }, { n: 200 }])
+  }),
+)
 
 test('schemas: earlier checks take longer: calls keep their order, also through the parent', () =>
   cluster.run(async () => {
@@ -232,14 +242,81 @@ describe.each([false, true])('schemas: async %s', (isAsync) => {
       expect(await posts.get('k')).toEqual([{ id: 1, tags: ['a', 'b'] }])
     }))
 
-  test('a generated default beside a renamed field: all reads return the same', () =>
+  test('a renamed field, which cannot be told from a stripped one: refused', () =>
     cluster.run(async () => {
-      let ids = 0
-      const parse = ({ id = ++ids, name }: { id?: number; name?: string }) =>
-        name && { id, title: name }
+      const parse = ({ name }: { name?: string }) => name && { title: name }
       const posts = client.withPrefix('k:', parsing(parse, isAsync))
-      await posts.set('k', { name: 'a' })
-      expect(await posts.get('k')).toEqual({ id: 1, title: 'a' })
+      await expect(posts.set('k', { name: 'a', password: 'x' })).rejects.toThrow('once stored')
+    }))
+
+  test('a converted default: it is left out, and each read supplies it', () =>
+    cluster.run(async () => {
+      const parse = ({ tags = 'a,b' }: { tags?: string }) => ({ tags: tags.split(',') })
+      const posts = client.withPrefix('q:', parsing(parse, isAsync))
+      await posts.set('k', { password: 'x' })
+      expect([await client.get('q:k'), await posts.get('k')]).toEqual([{}, { tags: ['a', 'b'] }])
+    }))
+
+  test('a transform that comes to rest after two steps: an update does not take the second', () =>
+    cluster.run(async () => {
+      await client.set('r:k', '%2520')
+      const texts = client.withPrefix('r:', parsing(decodeURIComponent, isAsync))
+      await expect(texts.update('k', (text) => text)).rejects.toThrow('changes its own output')
+    }))
+
+  test('a schema upgrades old values: an update drops the renamed field, and keeps unknown ones', () =>
+    cluster.run(async () => {
+      await client.set('s:k', { name: 'a', plan: 'gold' })
+      const parse = ({ name, title }: Record<string, string>) => ({ title: name ?? title })
+      await client.withPrefix('s:', parsing(parse, isAsync)).update('k', () => ({ title: 'b' }))
+      expect(await client.get('s:k')).toEqual({ title: 'b', plan: 'gold' })
+    }))
+
+  test('a fallback hides newer values: an update leaves them as they are stored', () =>
+    cluster.run(async () => {
+      const stored = [{ kind: 'video' }, { kind: 'audio' }]
+      await client.set('t:k', stored)
+      const other = { kind: 'other' }
+      const parse = (all: (typeof other)[]) => all.map((it) => (it.kind === 'text' ? it : other))
+      const posts = client.withPrefix('t:', parsing(parse, isAsync))
+      await posts.update('k', (all) => [...(all as []), { kind: 'text' }])
+      expect(await client.get('t:k')).toEqual([...stored, { kind: 'text' }])
+    }))
+
+  test('an item with unknown fields is gone, and another has come: refused, with advice that works', () =>
+    cluster.run(async () => {
+      await client.set('u:k', [{ n: 1, note: 'a' }])
+      const parse = (all: Count[]) => all.map(({ n }) => ({ n }))
+      const lists = client.withPrefix('u:', parsing(parse, isAsync))
+      await expect(lists.update('k', () => [{ n: 2 }])).rejects.toThrow('unclear which new items')
+      await lists.update('k', (all) => (all as Count[]).map((it) => Object.assign(it, { n: 2 })))
+      expect(await client.get('u:k')).toEqual([{ n: 2, note: 'a' }])
+      await lists.update('k', () => [])
+      await lists.update('k', () => [{ n: 3 }])
+      expect(await client.get('u:k')).toEqual([{ n: 3 }])
+    }))
+
+  test('a transaction: unknown fields follow their value, and end with a delete or a blind set', () =>
+    cluster.run(async () => {
+      const keys = ['v:a', 'v:b', 'v:c', 'v:d', 'v:e']
+      await client.setMany(keys.map((key, n) => [key, { n, key }]))
+      const parse = ({ n }: Count) => ({ n })
+      await client.withPrefix('v:', parsing(parse, isAsync)).transaction(async (t) => {
+        const [a, b] = await Promise.all(['a', 'b', 'c', 'd'].map((key) => t.get(key)))
+        t.set('a', b)
+        t.set('b', a)
+        t.set('c', { n: 7 })
+        t.del('d')
+        t.set('d', { n: 8 })
+        t.set('e', { n: 9 })
+      })
+      expect(await client.getMany(keys)).toEqual([
+        { n: 1, key: 'v:b' },
+        { n: 0, key: 'v:a' },
+        { n: 7, key: 'v:c' },
+        { n: 8 },
+        { n: 9 },
+      ])
     }))
 
   test('a generated default in a Map, beside what cannot be stored: all reads return the same', () =>
@@ -256,14 +333,17 @@ describe.each([false, true])('schemas: async %s', (isAsync) => {
   test('a generated default in a Set, beside a transform: all reads return the same', () =>
     cluster.run(async () => {
       let ids = 0
-      const itemOf = ({ id = ++ids, n }: Count & { id?: number }) => ({ id, n: n * 100 })
+      const itemOf = ({ id = ++ids, n }: Count & { id?: number }) => ({
+        id,
+        n: BigInt(n.toFixed()),
+      })
       const parse = (all: Set<Count>) => new Set([...all].map(itemOf))
       const carts = client.withPrefix('set:', parsing(parse, isAsync))
       await carts.set('k', new Set([{ n: 2 }]))
-      expect(await carts.get('k')).toEqual(new Set([{ id: 1, n: 200 }]))
+      expect(await carts.get('k')).toEqual(new Set([{ id: 1, n: 2n }]))
     }))
 
-  test('a transformed field is the getter of a class: its value is stored', () =>
+  test('a field is the getter of a class: its value is stored', () =>
     cluster.run(async () => {
       class Price {
         fields = { n: 2 }
@@ -271,24 +351,19 @@ describe.each([false, true])('schemas: async %s', (isAsync) => {
           return this.fields.n
         }
       }
-      const parse = ({ n = 0 }: Count) => ({ n: n * 100 })
+      const parse = ({ n = 0 }: Count) => ({ n })
       const cents = client.withPrefix('getter:', parsing(parse, isAsync))
       await cents.set('k', new Price())
-      expect(await cents.get('k')).toEqual({ n: 200 })
+      expect(await client.get('getter:k')).toEqual({ n: 2 })
     }))
 
   test('a transform changes its input in place: it applies once', () =>
     cluster.run(async () => {
       const parse = (count: Count) => Object.assign(count, { n: count.n * 100 })
       const cents = client.withPrefix('o:', parsing(parse, isAsync))
-      class Price {
-        n = 2
-      }
-      await cents.setMany(Object.entries({ a: { n: 2 }, b: new Price() }))
-      expect(await cents.getMany(['a', 'b'])).toEqual([{ n: 200 }, { n: 200 }])
-      const add = () => cents.update('a', (count) => ({ n: (count as Count).n / 100 + 1 }))
-      expect(await Promise.all([add(), add()])).toEqual([{ n: 300 }, { n: 400 }])
-      expect(await client.get('o:a')).toEqual({ n: 4 })
+      await client.set('o:k', { n: 2 })
+      await expect(cents.set('k', { n: 3 })).rejects.toThrow('changes its own output')
+      expect(await cents.update('k', () => undefined)).toEqual({ n: 200 })
     }))
 
   test('a check fails after an update is stored: the error does not deny the write', () =>
