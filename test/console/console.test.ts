@@ -106,7 +106,7 @@ describeWithChromium('console', () => {
   }
 
   deepTest('console: two datacenters and a keyspace: the cluster view shows both', async () => {
-    const sites = await startCluster({ datacenters: { east: 1, west: 1 } })
+    const sites = await startCluster({ datacenters: { east: 1, west: 1 }, node: { home: 'east' } })
     const own = origin
     try {
       origin = `http://${sites.contactPoints[sites.nodesIn('west')[0]!]}`

@@ -10,7 +10,7 @@ const isBeforeDatacenters = (release: Release) => RELEASE_LEVELS[release] < Feat
 
 test('released SDKs: a cluster with two datacenters: each stays in the one that it asks', async () => {
   const datacenters = { east: 1, west: 2 }
-  const cluster = await startCluster({ datacenters, node: { partitionBits: 10 } })
+  const cluster = await startCluster({ datacenters, node: { partitionBits: 10, home: 'east' } })
   cleanup.add(() => cluster.close())
   const [east, ...west] = cluster.contactPoints as string[]
   for (const release of RELEASES.filter(isBeforeDatacenters)) {

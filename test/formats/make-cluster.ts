@@ -43,7 +43,7 @@ const ABSENT = 2
  */
 export async function makeCluster() {
   const datacenters = { east: EAST.length, west: WEST.length }
-  const site = await Site.start('formats', { datacenters, node: NODE })
+  const site = await Site.start('formats', { datacenters, node: { ...NODE, home: 'east' } })
   const { cluster, client } = site
   const s3 = new SimS3(cluster.simulation)
   Object.assign(cluster.simulation.variables, s3.variables)

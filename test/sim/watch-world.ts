@@ -65,7 +65,11 @@ export async function runWatchWorld(
     ? { replicationFactor: moves.replicationFactor, partitionBits: 10 }
     : byTier({ partitionBits: 10 }, {})
   const layout = sites
-    ? { datacenters: DATACENTERS, latencyMs: sites.latencyMs, node: { partitionBits: 10 } }
+    ? {
+        datacenters: DATACENTERS,
+        latencyMs: sites.latencyMs,
+        node: { partitionBits: 10, home: 'east' },
+      }
     : { nodes, node }
   const cluster = await startCluster({ ...layout, simulated: true, seed: `watch ${seed}` })
   const keyAt = (i: number) => `${sites && i % 2 === 0 ? TAGGED : 'k'}${i}`

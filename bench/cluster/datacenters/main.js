@@ -69,7 +69,8 @@ class Sites {
 
   async found() {
     const members = SIDES.flatMap((side) => this.addresses(side)).join()
-    const flags = ['--members', members, '--replicas', 'east=3,west=3', '--found-immediately']
+    const scheme = ['--replicas', 'east=3,west=3', '--home', 'east']
+    const flags = ['--members', members, ...scheme, '--found-immediately']
     await Promise.all(SIDES.map((side) => this.start(side, flags)))
   }
 
@@ -153,7 +154,7 @@ async function fill(sites) {
     return { seconds, crossed: sites.link.bytes() - before, clients: await served }
   }
   const calm = await whileServing(() => sleep(SETTLE_MS))
-  const add = ['members', '--add', 'west', '--rf', 'west=3', '--yes']
+  const add = ['members', '--add', 'west', '--rf', 'west=3', '--home', 'east', '--yes']
   const filling = await whileServing(() => sites.cassio(...add))
   const [home, far] = [await sites.client('east', 'count'), await sites.client('west', 'count')]
   if (far.keys !== home.keys) throw new Error(`west has ${far.keys} of ${home.keys} keys`)

@@ -213,19 +213,25 @@ describe('sentinel', () => {
   })
 
   test('sentinel: two datacenters: each names its own node, also when they are cut apart', async () => {
-    await withCluster({ datacenters: { east: 3, west: 3 }, seed: 1 }, async (cluster) => {
-      const sites = [cluster.nodesIn('east'), cluster.nodesIn('west')]
-      const named = async () => [await agreed(cluster, sites[0]!), await agreed(cluster, sites[1]!)]
-      const first = await named()
-      await cluster.advance(SETTLE_MS)
-      cluster.cutDatacenter('west')
-      await cluster.advance(SETTLE_MS)
-      expect(await named()).toEqual(first)
-      cluster.kill(first[1]!)
-      await cluster.advance(FAILOVER_MS)
-      sites[1] = sites[1]!.filter((node) => node !== first[1])
-      expect((await named())[0]).toBe(first[0])
-    })
+    await withCluster(
+      { datacenters: { east: 3, west: 3 }, node: { home: 'east' }, seed: 1 },
+      async (cluster) => {
+        const sites = [cluster.nodesIn('east'), cluster.nodesIn('west')]
+        const named = async () => [
+          await agreed(cluster, sites[0]!),
+          await agreed(cluster, sites[1]!),
+        ]
+        const first = await named()
+        await cluster.advance(SETTLE_MS)
+        cluster.cutDatacenter('west')
+        await cluster.advance(SETTLE_MS)
+        expect(await named()).toEqual(first)
+        cluster.kill(first[1]!)
+        await cluster.advance(FAILOVER_MS)
+        sites[1] = sites[1]!.filter((node) => node !== first[1])
+        expect((await named())[0]).toBe(first[0])
+      },
+    )
   })
 
   test('sentinel: the named node is drained, and the next is read-only: the third is named', async () => {

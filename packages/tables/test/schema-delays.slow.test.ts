@@ -47,7 +47,12 @@ test('tables, schema: the leader hangs: its successor makes the change, and only
 
 test('tables, schema: many IF NOT EXISTS wait far from the leader: they share round trips', () => {
   const replication = "{'class': 'NetworkTopologyStrategy', 'east': 1, 'west': 1}"
-  const options = { datacenters: { east: 2, west: 1 }, latencyMs: 75, replication }
+  const options = {
+    datacenters: { east: 2, west: 1 },
+    node: { home: 'east' },
+    latencyMs: 75,
+    replication,
+  }
   return withTables(options, async (world, cluster) => {
     const connection = await world.connect(leads(cluster, 2) ? 0 : 2)
     const { clock } = cluster.clientPorts()

@@ -303,7 +303,10 @@ test('schema service: below level 7, or on a read-only node: nothing changes', a
 })
 
 deepTest('schema service: two datacenters: the replicas are printed as they are', async () => {
-  const { run, schema, close } = await startWorld({ datacenters: { east: 2, west: 2 } })
+  const { run, schema, close } = await startWorld({
+    datacenters: { east: 2, west: 2 },
+    node: { home: 'east' },
+  })
   await run(`create keyspace k ${simple(1)}`)
   expect(replicasOf(schema(), 'k')).toEqual({ east: '1', west: '1' })
   await run(`alter keyspace k ${byDatacenter("'east': 2")}`)

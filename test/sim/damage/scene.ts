@@ -24,7 +24,8 @@ export class Scene {
     play: (scene: Scene) => Promise<void>,
     nodes: number | Record<string, number> = 3,
   ): Promise<void> {
-    const node = { partitionBits: 10, antiEntropy: false, memtableBytes: 65_536 }
+    const home = typeof nodes === 'number' ? undefined : Object.keys(nodes)[0]
+    const node = { partitionBits: 10, home, antiEntropy: false, memtableBytes: 65_536 }
     const layout = typeof nodes === 'number' ? { nodes } : { datacenters: nodes }
     const cluster = await startCluster({ simulated: true, seed: chooseSeed(), ...layout, node })
     const { contactPoints } = cluster

@@ -117,7 +117,8 @@ export class SiteOperator extends Operator {
     const most = Math.min(FACTOR_MAX, inside().length)
     const factors = { [name]: random.chance(0.7) ? most : 1 + random.below(most) }
     const hasShare = () => inside().every(({ phase }) => phase !== 'joined')
-    const isAdded = await this.wish({ add: [name], factors }, hasShare, true)
+    const request = { add: [name], factors, ...keptHome(this.defaultLayout, factors) }
+    const isAdded = await this.wish(request, hasShare, true)
     if (isAdded && this.sites.keyspace !== undefined) await this.changeLayout({ factors })
   }
 
@@ -247,8 +248,11 @@ export class SiteOperator extends Operator {
    * Changes the replicas of the clients' keyspace.
    * @param isWhole Whether the datacenters that `factors` lacks are to have no replicas.
    */
-  private async changeLayout(change: Partial<Layout>, isWhole = false): Promise<void> {
+  private async changeLayout(given: Partial<Layout>, isWhole = false): Promise<void> {
     await this.until(() => this.healed || this.isLossNoticed())
+    const isImplied =
+      Object.keys(this.defaultLayout.factors).length === this.defaultLayout.home.length
+    const change = { ...(isImplied && keptHome(this.layout, given.factors)), ...given }
     if (this.sites.keyspace !== undefined) {
       const factors = isWhole ? this.withZeros(change.factors!) : change.factors
       const edit = { action: 'change', name: RUN_KEYSPACE, factors, home: change.home } as const
@@ -337,6 +341,15 @@ export class SiteOperator extends Operator {
   private get map(): ClusterMap {
     return this.watch.latest!
   }
+}
+
+/**
+ * Keeps a lone datacenter the only home when `factors` adds another. One that is added to several
+ * homes is left to the default, and becomes a home too.
+ */
+function keptHome({ factors: present, home }: Layout, factors: Layout['factors'] = {}) {
+  const isAdded = Object.entries(factors).some(([name, factor]) => factor > 0 && !present[name])
+  return isAdded && Object.keys(present).length === 1 ? { home } : {}
 }
 
 function pick<T>(random: KeyedRandom, items: readonly T[]): T {

@@ -59,7 +59,7 @@ export async function runLeaseWorld(plan: Plan): Promise<History> {
   const { seed, nodes, sites } = plan
   // A purged tombstone refuses no fence, and `writeLate` relies on tombstones. With small log
   // files a full disk soon refuses writes.
-  const node = { repairLagMs: 600_000, segmentBytes: 4_096 }
+  const node = { repairLagMs: 600_000, segmentBytes: 4_096, ...(sites && { home: 'east' }) }
   const size = sites ? { datacenters: { east: 3, west: 3 }, latencyMs: sites.latencyMs } : { nodes }
   const cluster = await startCluster({ ...size, node, simulated: true, seed: `leases ${seed}` })
   const history: History = {

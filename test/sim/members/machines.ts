@@ -89,7 +89,8 @@ function foundingOptions(plan: Plan): Partial<NodeOptions> {
 function layoutOptions({ layout: { factors, home }, hasNoScheme }: PlannedSites) {
   if (hasNoScheme) return { replicationFactor: factors[home[0]!]! }
   const replicas = Object.entries(factors).map((entry) => entry.join('='))
-  return { replicas: replicas.join(), home: home.join() }
+  // A layout in which all datacenters decide is left to the default.
+  return { replicas: replicas.join(), ...(home.length < replicas.length && { home: home.join() }) }
 }
 
 function rackOf(index: number, racks: number): string {

@@ -87,7 +87,7 @@ export async function runMirrorWorld(seed: number, sites?: Sites): Promise<Mirro
   const random = new KeyedRandom(seed, 'mirror world')
   const moreNodes = random.below(2)
   const nodes = 3 + byTier(0, moreNodes)
-  const node = { partitionBits: 10, ...(sites && { defaultLevel: sites.level }) }
+  const node = { partitionBits: 10, ...(sites && { defaultLevel: sites.level, home: 'east' }) }
   const size = sites ? { datacenters: DATACENTERS, latencyMs: sites.latencyMs } : { nodes }
   const cluster = await startCluster({ ...size, simulated: true, seed: `mirror ${seed}`, node })
   const { simulation } = cluster

@@ -4,7 +4,11 @@ import { startCluster } from '@cassiopeia/server'
 test('datacenters: a lost home returns: the hints that it kept for the others are gone', async () => {
   // With this lag no repair cutoff refuses the hints.
   const node = { partitionBits: 10, repairLagMs: 600_000 }
-  const cluster = await startCluster({ simulated: true, datacenters: { east: 1, west: 2 }, node })
+  const cluster = await startCluster({
+    simulated: true,
+    datacenters: { east: 1, west: 2 },
+    node: { ...node, home: 'east' },
+  })
   const { contactPoints } = cluster
   const connect = (datacenter: string) => {
     const ports = cluster.clientPorts(datacenter, datacenter)

@@ -40,6 +40,7 @@ test('tables: two datacenters write one row during a cut: both columns stay', as
   const options: TableOptions = {
     schema,
     datacenters: { east: 1, west: 1 },
+    node: { home: 'east' },
     replication: "{'class': 'NetworkTopologyStrategy', 'east': 1, 'west': 1}",
   }
   await withTables(options, async (world, cluster) => {

@@ -6,7 +6,7 @@ const [OK, NO_SUCH_NAME] = [0, 3]
 
 test("agent: a keyspace in each datacenter: Consul's clients see both, also during a cut", async () => {
   const sites = { datacenters: { east: 1, west: 1 }, latencyMs: 130 }
-  const node = { partitionBits: 10 }
+  const node = { partitionBits: 10, home: 'east' }
   const cluster = await startCluster({ ...sites, node, simulated: true, seed: 'agent' })
   const pass = (ms: number) => cluster.run(cluster.simulation.sleep(ms))
   const start = async (name: string, keyspace: string) => {

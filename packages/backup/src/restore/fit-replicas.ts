@@ -58,7 +58,7 @@ export function fitReplicas(
       return { saved, replicas, isAsSaved: false }
     }
     const factors = Object.fromEntries(fitted.map((each) => [each.datacenter, each.factor]))
-    const home = homeOf(fitted).length > 0 ? homeOf(fitted) : [fitted[0]!.datacenter]
+    const home = homeOf(fitted).length > 0 ? homeOf(fitted) : Object.keys(factors)
     const isAsSaved = scheme.every(({ datacenter, factor }) => {
       const isGuessed = guessed.has(datacenter) && !given.has(datacenter)
       return !isGuessed && factors[given.get(datacenter) ?? datacenter] === factor

@@ -6,7 +6,10 @@ import { dataType, inSmallPages, prove, Site } from './world'
 
 test('backup: a file lacks a chunk, and a datacenter is away: it goes on, and a restore mends it', async () => {
   const datacenters = { east: 1, west: 1 }
-  await using site = await Site.start(1, { datacenters, node: { valueBytesMax: 4_096 } })
+  await using site = await Site.start(1, {
+    datacenters,
+    node: { valueBytesMax: 4_096, home: 'east' },
+  })
   const { client } = site
   const { key } = await site.run(client.files.put(Buffer.alloc(10_000, 'chunks ')))
   const expected = await site.contents()
@@ -74,7 +77,10 @@ test('restore: a collection was damaged when it was saved: it is named, and the 
 
 test('restore: a collection has lost elements in two datacenters: it is mended', async () => {
   const datacenters = { east: 1, west: 1 }
-  await using site = await Site.start(4, { datacenters, node: { smallCollectionBytesMax: 0 } })
+  await using site = await Site.start(4, {
+    datacenters,
+    node: { smallCollectionBytesMax: 0, home: 'east' },
+  })
   const { client } = site
   await site.run(async () => {
     const staged = client.stage('list')

@@ -6,7 +6,7 @@ import { dataType, fill, prove, SECRET, Site, textsIn } from './world'
 const NODE = { secret: SECRET, repairLagMs: 100 }
 /** Five of these exceed what is restored as one value. */
 const PAGE = Array.from({ length: 20 }, (_, i) => Buffer.alloc(45_000, i))
-const SITES = { datacenters: { east: 1, west: 1 }, latencyMs: 130, node: NODE }
+const SITES = { datacenters: { east: 1, west: 1 }, latencyMs: 130, node: { ...NODE, home: 'east' } }
 const NEAR = { ...SITES, latencyMs: 20 }
 
 test('datacenters: a runner outside the home: holds are short, and late writes get in', async () => {

@@ -192,7 +192,7 @@ test('restore: a lease takes a key before the commit of its collection: it stays
 
 test('restore: a key has not reached the home: it counts as data, and is deleted', async () => {
   const node = { hintBytesMax: 0, antiEntropy: false }
-  const sites = { datacenters: { east: 1, west: 1 }, latencyMs: 5, node }
+  const sites = { datacenters: { east: 1, west: 1 }, latencyMs: 5, node: { ...node, home: 'east' } }
   await using site = await Site.start(7, sites)
   const { cluster } = site
   const west = await site.clientIn('west')

@@ -92,7 +92,11 @@ deepTest(
   "restore --cancel: the client's datacenter has only old maps: another answers",
   async () => {
     const datacenters = { east: 3, west: 1 }
-    await using site = await Site.start(1, { datacenters, latencyMs: 20, node: { secret: SECRET } })
+    await using site = await Site.start(1, {
+      datacenters,
+      latencyMs: 20,
+      node: { secret: SECRET, home: 'east' },
+    })
     await site.cluster.advance(10_000)
     const { faults } = site.cluster.machine(3).disk
     faults.quotaBytes = 1

@@ -9,7 +9,11 @@ const NODE = { secret: SECRET, repairLagMs: 100 }
 deepTest(
   'twins: the home that was given up runs again: the restore shows both, and proposes the survivor',
   async () => {
-    await using site = await Site.start(1, { datacenters: { east: 1, west: 1 }, latencyMs: 20 })
+    await using site = await Site.start(1, {
+      datacenters: { east: 1, west: 1 },
+      node: { home: 'east' },
+      latencyMs: 20,
+    })
     const { cluster } = site
     const west = await site.clientIn('west')
     await site.run(west.set('k0', 'before the loss', { consistency: 'EACH_QUORUM' }))

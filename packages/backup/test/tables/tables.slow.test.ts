@@ -365,7 +365,11 @@ deepTest('tables: a restore under a busy counter, while a node joins: it counts 
 })
 
 deepTest('tables and keys: factor and home change between increments: all points fit', async () => {
-  const options = { datacenters: { east: 1, west: 1 }, latencyMs: 10, node: NODE }
+  const options = {
+    datacenters: { east: 1, west: 1 },
+    latencyMs: 10,
+    node: { ...NODE, home: 'east' },
+  }
   await using site = await Site.start(chooseSeed(), options)
   const { cluster, client } = site
   const cql = new TableWorld(cluster, { password: SECRET })

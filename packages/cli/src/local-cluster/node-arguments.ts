@@ -22,6 +22,8 @@ export interface ClusterPlan {
   readonly sites?: ReadonlyMap<number, string>
   /** The nodes' `--replicas` for a new cluster, such as `east=3,west=3`. */
   readonly replicas?: string
+  /** The nodes' `--home` for a new cluster. */
+  readonly home?: string
   /** A simulated delay, added to each message between datacenters. */
   readonly latencyMs?: number
   /** Flags that every node gets, such as `--sync periodic`. */
@@ -50,11 +52,12 @@ export function nodeArguments(plan: ClusterPlan, port: number): string[] {
   ]
 }
 
-function siteFlags({ sites, replicas, latencyMs }: ClusterPlan, port: number): string[] {
+function siteFlags({ sites, replicas, home, latencyMs }: ClusterPlan, port: number): string[] {
   const datacenter = sites?.get(port)
   return [
     ...(datacenter === undefined ? [] : ['--datacenter', datacenter]),
     ...(replicas === undefined ? [] : ['--replicas', replicas]),
+    ...(home === undefined ? [] : ['--home', home]),
     ...(latencyMs ? ['--added-latency-ms', String(latencyMs)] : []),
   ]
 }

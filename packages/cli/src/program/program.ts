@@ -99,10 +99,8 @@ function addCluster(program: Command, io: Io, finish: Finish): void {
         '--base-port it starts the nodes that were started in DIR before.',
     )
     .option('--nodes <N>', 'number of nodes (default 3)')
-    .option(
-      '--datacenters <LIST>',
-      'nodes by datacenter, as in east=3,west=3; the first is the home datacenter',
-    )
+    .option('--datacenters <LIST>', 'nodes by datacenter, as in east=3,west=3')
+    .option('--home <LIST>', 'the datacenters of a new cluster that decide at QUORUM (default all)')
     .option('--latency <DURATION>', 'delay of each message between datacenters, such as 40ms')
     .option('--base-port <PORT>', 'port of the first node; the others follow (default 9000)')
     .addOption(

@@ -1,8 +1,9 @@
 import { resolve } from 'node:path'
 import { shellWord } from '@cassiopeia/env'
 import type { CassioError } from '@cassiopeia/protocol'
-import { planCluster } from '../../src/commands/cluster/plan'
+import { type PlanFlags, planCluster } from '../../src/commands/cluster/plan'
 import type { Founding } from '../../src/local-cluster/founding'
+import { nodeArguments } from '../../src/local-cluster/node-arguments'
 import { addressOf } from '../../src/local-cluster/ports'
 import type { ClusterState } from '../../src/local-cluster/state-file'
 
@@ -23,6 +24,14 @@ function refusal(action: () => unknown): CassioError {
 }
 
 describe('cluster plan', () => {
+  test('--home: the nodes of a new cluster get it, and it needs --datacenters', () => {
+    const flags = { data: 'data', datacenters: 'east=1,west=1' }
+    const argumentsOf = (given: PlanFlags) => nodeArguments(planCluster(given, undefined), 9000)
+    expect(argumentsOf(flags)).not.toContain('--home')
+    expect(argumentsOf({ ...flags, home: 'west' }).join(' ')).toContain('--home west')
+    expect(() => argumentsOf({ data: 'data', home: 'west' })).toThrow('--home needs --datacenters')
+  })
+
   test('no flags, nothing earlier: three nodes from 9000, RF 3', () => {
     expect(planCluster({ data: 'data' }, undefined)).toEqual({
       directory: 'data',

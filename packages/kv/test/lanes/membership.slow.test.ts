@@ -202,6 +202,7 @@ describe('lanes: faults', () => {
     const optionsOf = (machine: number) => ({
       datacenter: ['east', 'west'][machine],
       replicas: 'east=1,west=1',
+      home: 'east',
     })
     await using lanes = await LaneCluster.start({ cores: [2, 2], node, optionsOf })
     await call(lanes, 'set')

@@ -16,7 +16,11 @@ describe('SDK: keyspaces in two datacenters', () => {
 
   beforeAll(async () => {
     const layout = { datacenters: { east: 2, west: 1 }, latencyMs: 40 }
-    cluster = await startCluster({ simulated: true, ...layout, node: { partitionBits: 10 } })
+    cluster = await startCluster({
+      simulated: true,
+      ...layout,
+      node: { partitionBits: 10, home: 'east' },
+    })
     const [east, , west] = cluster.contactPoints
     const at = (datacenter: string, contact: string) => {
       const ports = cluster.clientPorts(`client-${datacenter}`, datacenter)

@@ -75,9 +75,12 @@ describe('node: slow nodes', () => {
     ['a distant datacenter', { datacenters: { east: 3, west: 2 }, latencyMs: 40 }],
     ['a distant node in its own datacenter', { datacenters: { east: 2, west: 1 }, latencyMs: 40 }],
   ])('slow nodes: %s: none is named', async (_name, layout) => {
-    await withCluster({ seed: 'slow-nodes', node, ...layout }, async (cluster) => {
-      expect(await watch(cluster, 20, 10)).toEqual([])
-    })
+    await withCluster(
+      { seed: 'slow-nodes', node: { ...node, home: 'east' }, ...layout },
+      async (cluster) => {
+        expect(await watch(cluster, 20, 10)).toEqual([])
+      },
+    )
   })
 
   test('slow nodes: all become slow together: none is named', async () => {

@@ -77,7 +77,11 @@ describe('unset clock', () => {
     ['in the home, with contended keys', 'east'],
     ['outside the home', 'west'],
   ])('unset clock: a node %s: it forwards nothing', async (_, datacenter) => {
-    const options = { seed: 1, datacenters: { east: 3, west: 1 }, node: { partitionBits: 10 } }
+    const options = {
+      seed: 1,
+      datacenters: { east: 3, west: 1 },
+      node: { partitionBits: 10, home: 'east' },
+    }
     await withCluster(options, async (cluster) => {
       const meeting = meetingNodeIn(cluster)
       const node = cluster.nodesIn(datacenter).find((each) => each !== meeting)!

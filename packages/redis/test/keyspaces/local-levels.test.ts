@@ -8,7 +8,12 @@ const LATENCY_MS = 40
 
 test('resp and http: nodes with a local default level: clients stay in their datacenter', async () => {
   const node = { partitionBits: 10, defaultLevel: 'LOCAL_QUORUM' } as const
-  const options = { datacenters: { east: 1, west: 3 }, latencyMs: LATENCY_MS, seed: 'doors', node }
+  const options = {
+    datacenters: { east: 1, west: 3 },
+    latencyMs: LATENCY_MS,
+    seed: 'doors',
+    node: { ...node, home: 'east' },
+  }
   await withCluster(options, async (cluster) => {
     await createKeyspaces(cluster, 'shop')
     const index = cluster.nodesIn('west')[0]!

@@ -11,7 +11,7 @@ export interface ClusterOptions {
   readonly nodes?: number
   /**
    * Instead of `nodes`: how many nodes to start in each datacenter, as in `{ east: 3, west: 3 }`.
-   * The first datacenter is the home, and each has up to three replicas, unless `node.home` or
+   * All of them decide at QUORUM, and each has up to three replicas, unless `node.home` or
    * `node.replicas` say otherwise.
    */
   readonly datacenters?: Readonly<Record<string, number>>

@@ -15,7 +15,7 @@ it('test cluster: founded in two datacenters: has a scheme, latency and cuts', a
     simulated: true,
     datacenters: { west: 3, east: 2 },
     latencyMs: 40,
-    node: { partitionBits: 10 },
+    node: { partitionBits: 10, home: 'west' },
   })
   const { map } = cluster.node(0).context.view
   expect(map.scheme).toEqual(schemeOf({ east: 2, west: 3 }, ['west']))
@@ -56,7 +56,11 @@ it('test cluster: founded in two datacenters: has a scheme, latency and cuts', a
 
 it('addedLatencyMs: delays the messages between datacenters, and no others', async () => {
   const node = { partitionBits: 10, addedLatencyMs: 200 }
-  const cluster = await startCluster({ simulated: true, datacenters: { a: 2, b: 1 }, node })
+  const cluster = await startCluster({
+    simulated: true,
+    datacenters: { a: 2, b: 1 },
+    node: { ...node, home: 'a' },
+  })
   const client = await connectClient(cluster, { contactPoints: [cluster.contactPoints[0]!] })
   const durationAt = async (consistency: 'QUORUM' | 'ALL') => {
     const startMs = cluster.node(0).nowMs()

@@ -170,7 +170,12 @@ test('CQL: the first election is slow: a change is refused before drivers give u
 
 deepTest('CQL: datacenters: UNAVAILABLE counts the live replicas of its level', () => {
   const replication = "{'class': 'NetworkTopologyStrategy', 'east': 2, 'west': 2}"
-  const options = { replication, schema: [TABLE], datacenters: { east: 2, west: 2 } }
+  const options = {
+    replication,
+    schema: [TABLE],
+    datacenters: { east: 2, west: 2 },
+    node: { home: 'east' },
+  }
   return withTables(options, async (world, cluster) => {
     const [up, down] = cluster.nodesIn('west')
     const driver = await world.connect(up)

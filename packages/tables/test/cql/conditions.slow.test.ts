@@ -331,6 +331,7 @@ test('conditions: a caller outside the home: its local writes and reads stay in 
   const options: TableOptions = {
     schema,
     datacenters: { east: 1, west: 1 },
+    node: { home: 'east' },
     replication: "{'class': 'NetworkTopologyStrategy', 'east': 1, 'west': 1}",
   }
   await withTables(options, async (world, cluster) => {

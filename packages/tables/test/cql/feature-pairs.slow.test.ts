@@ -42,6 +42,7 @@ const QUICK_REPAIR = { repairIntervalMs: 20_000, repairLagMs: 6_000 }
 const TWO_DATACENTERS: TableOptions = {
   schema,
   datacenters: { east: 2, west: 2 },
+  node: { home: 'east' },
   replication: "{'class': 'NetworkTopologyStrategy', 'east': 2, 'west': 2}",
 }
 
@@ -543,6 +544,7 @@ deepTest('conditions, datacenters: only a header has left the lost home: it is w
   const options = {
     schema,
     datacenters: { east: 1, west: 1 },
+    node: { home: 'east' },
     replication: "{'class': 'NetworkTopologyStrategy', 'east': 1, 'west': 1}",
   }
   await withTables(options, async (world, cluster) => {

@@ -52,7 +52,12 @@ test.each([864_000, 1_800])(
 )
 
 test('indexes: many small rows in another datacenter: few round trips', () => {
-  const options = { datacenters: { east: 3, west: 3 }, latencyMs: 40, schema: [TABLE, ...INDEXES] }
+  const options = {
+    datacenters: { east: 3, west: 3 },
+    node: { home: 'east' },
+    latencyMs: 40,
+    schema: [TABLE, ...INDEXES],
+  }
   return withTables(options, async (world, cluster) => {
     await world.run('UPDATE t SET a = 1, e = [1, 1] WHERE k IN ?', [numbers(400)])
     await cluster.advance(3_000)

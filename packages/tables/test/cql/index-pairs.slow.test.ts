@@ -88,7 +88,12 @@ deepTest('indexes, moves: a node is replaced: the new one serves in a quorum', (
 
 deepTest('indexes, datacenters: one gets replicas and is cut off: it serves them', () => {
   const east = "'class': 'NetworkTopologyStrategy', 'east': 1"
-  const options = { datacenters: { east: 1, west: 2 }, latencyMs: 100, replication: `{${east}}` }
+  const options = {
+    datacenters: { east: 1, west: 2 },
+    node: { home: 'east' },
+    latencyMs: 100,
+    replication: `{${east}}`,
+  }
   return withRows(options, async (rows, cluster, world) => {
     rows.session = world.newSession(cluster.nodesIn('west'))
     await rows.during(replicate(world, `{${east}, 'west': 2}`))

@@ -19,6 +19,7 @@ const MIB = 1024 * 1024
 const ONE_REPLICA = "{'class': 'SimpleStrategy', 'replication_factor': 1}"
 const TWO_DATACENTERS = {
   datacenters: { east: 1, west: 1 },
+  node: { home: 'east' },
   replication: "{'class': 'NetworkTopologyStrategy', 'east': 1, 'west': 1}",
 }
 const LOCAL = { level: CqlLevel.LOCAL_QUORUM }
@@ -205,28 +206,31 @@ deepTest('batches, moves: records move before they are finished: no batch stays 
 deepTest('batches, datacenters: only the record crosses a cut: a later delete stays', async () => {
   const schema = ['CREATE TABLE t (k int PRIMARY KEY) WITH gc_grace_seconds = 0']
   const node = { repairIntervalMs: 20_000, repairLagMs: 6_000 }
-  await withTables({ ...TWO_DATACENTERS, schema, node }, async (world, cluster) => {
-    const [east, west] = ['east', 'west'].map((name) => world.newSession(cluster.nodesIn(name)))
-    const { writeAll } = CellWriter.prototype
-    jest.spyOn(CellWriter.prototype, 'writeAll').mockImplementationOnce(async function (
-      this: CellWriter,
-      ...all
-    ) {
-      await cluster.simulation.sleep(300)
-      cluster.cutDatacenter('west')
-      return writeAll.apply(this, all)
-    })
-    await cluster.run(east!.run(batchOf([insert('t', 1), insert('t', 2)]), [], LOCAL))
-    await cluster.run(east!.run('DELETE FROM t WHERE k = 1', [], LOCAL))
-    // The cut outlasts the grace period.
-    await cluster.advance(90_000)
-    expect(await keysIn(world, 't', west)).toEqual([1, 2])
-    cluster.heal()
-    for (const ms of [20_000, 130_000]) {
-      await cluster.advance(ms)
-      for (const session of [east, west]) expect(await keysIn(world, 't', session)).toEqual([2])
-    }
-  })
+  await withTables(
+    { ...TWO_DATACENTERS, schema, node: { ...node, home: 'east' } },
+    async (world, cluster) => {
+      const [east, west] = ['east', 'west'].map((name) => world.newSession(cluster.nodesIn(name)))
+      const { writeAll } = CellWriter.prototype
+      jest.spyOn(CellWriter.prototype, 'writeAll').mockImplementationOnce(async function (
+        this: CellWriter,
+        ...all
+      ) {
+        await cluster.simulation.sleep(300)
+        cluster.cutDatacenter('west')
+        return writeAll.apply(this, all)
+      })
+      await cluster.run(east!.run(batchOf([insert('t', 1), insert('t', 2)]), [], LOCAL))
+      await cluster.run(east!.run('DELETE FROM t WHERE k = 1', [], LOCAL))
+      // The cut outlasts the grace period.
+      await cluster.advance(90_000)
+      expect(await keysIn(world, 't', west)).toEqual([1, 2])
+      cluster.heal()
+      for (const ms of [20_000, 130_000]) {
+        await cluster.advance(ms)
+        for (const session of [east, west]) expect(await keysIn(world, 't', session)).toEqual([2])
+      }
+    },
+  )
 })
 
 test('batches, disks: one of two is full: each error tells the truth', async () => {

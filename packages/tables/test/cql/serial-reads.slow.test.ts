@@ -92,16 +92,19 @@ test('SERIAL reads, conditions: beyond one snapshot: see no half of a plain batc
 test('SERIAL reads: outside the home, beyond the local page: see local writes', async () => {
   const datacenters = { east: 1, west: 1 }
   const replication = "{'class': 'NetworkTopologyStrategy', 'east': 1, 'west': 1}"
-  await withTables({ schema, datacenters, replication }, async (world, cluster) => {
-    const [east, west] = ['east', 'west'].map((name) => world.newSession(cluster.nodesIn(name)))
-    // No mutation crosses between the datacenters, as if the link were very slow for them.
-    jest.spyOn(RemoteWrites.prototype, 'send').mockReturnValue()
-    jest.spyOn(Coordination.prototype, 'keepHints').mockReturnValue()
-    for (let c = 0; c <= LAST; c += 1) await cluster.run(west!.run(set(c, c)))
-    await cluster.run(east!.run(`DELETE FROM t WHERE k = 1 AND c < ${LAST}`))
-    const first = west!.run('SELECT v FROM t WHERE k = 1 LIMIT 1', [], SERIAL)
-    expect(await cluster.run(first)).toEqual([{ v: LAST }])
-  })
+  await withTables(
+    { schema, datacenters, node: { home: 'east' }, replication },
+    async (world, cluster) => {
+      const [east, west] = ['east', 'west'].map((name) => world.newSession(cluster.nodesIn(name)))
+      // No mutation crosses between the datacenters, as if the link were very slow for them.
+      jest.spyOn(RemoteWrites.prototype, 'send').mockReturnValue()
+      jest.spyOn(Coordination.prototype, 'keepHints').mockReturnValue()
+      for (let c = 0; c <= LAST; c += 1) await cluster.run(west!.run(set(c, c)))
+      await cluster.run(east!.run(`DELETE FROM t WHERE k = 1 AND c < ${LAST}`))
+      const first = west!.run('SELECT v FROM t WHERE k = 1 LIMIT 1', [], SERIAL)
+      expect(await cluster.run(first)).toEqual([{ v: LAST }])
+    },
+  )
 })
 
 test('SERIAL reads: the rows exceed the output of a link: no link is closed', async () => {

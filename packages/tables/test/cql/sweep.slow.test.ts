@@ -196,13 +196,16 @@ deepTest('sweep: a node stops right after DROP TABLE: it removes the cells later
 
 deepTest('sweep: two datacenters, and a node joins: no cell stays', async () => {
   const replication = "{'class': 'NetworkTopologyStrategy', 'east': 2, 'west': 1}"
-  await withSweep({ datacenters: { east: 2, west: 1 }, replication }, async (world, cluster) => {
-    await writeAndRemove(world)
-    await cluster.advance(25_000)
-    await cluster.run(cluster.add({ datacenter: 'east' }))
-    await untilEmpty(cluster)
-    expect(await world.run('SELECT * FROM t', [], ALL)).toEqual([])
-  })
+  await withSweep(
+    { datacenters: { east: 2, west: 1 }, node: { home: 'east' }, replication },
+    async (world, cluster) => {
+      await writeAndRemove(world)
+      await cluster.advance(25_000)
+      await cluster.run(cluster.add({ datacenter: 'east' }))
+      await untilEmpty(cluster)
+      expect(await world.run('SELECT * FROM t', [], ALL)).toEqual([])
+    },
+  )
 })
 
 deepTest('sweep: repair is off: the status says that the sweep is behind', async () => {

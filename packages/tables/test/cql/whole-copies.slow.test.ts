@@ -23,6 +23,7 @@ const TWO_NODES: TableOptions = { schema, nodes: 2 }
 const TWO_DATACENTERS: TableOptions = {
   schema,
   datacenters: { east: 1, west: 2 },
+  node: { home: 'east' },
   replication: "{'class': 'NetworkTopologyStrategy', 'east': 1, 'west': 2}",
 }
 const LAYOUTS = [
@@ -138,7 +139,7 @@ async function untilRowsAt(world: TableWorld, index: number, rows: number): Prom
 test.each(byTier(LAYOUTS.slice(0, 1), [...LAYOUTS]))(
   'hints: %s: a batch arrives in one step',
   async (_, layout, bytes) => {
-    await withTables({ ...layout, node: { antiEntropy: false } }, async (world) => {
+    await withTables({ ...layout, node: { ...layout.node, antiEntropy: false } }, async (world) => {
       const counts = watchRowCounts()
       await writeAlone(world, padded(ROWS, bytes))
       await untilRowsAt(world, 1, ROWS)
@@ -159,7 +160,7 @@ test('hints: their space ends within a batch: none of it is kept', async () => {
 test.each(byTier(LAYOUTS.slice(0, 1), [...LAYOUTS]))(
   'anti-entropy: %s: a batch arrives in one step',
   async (_, layout, bytes) => {
-    await withTables({ ...layout, node: { hintBytesMax: 0 } }, async (world) => {
+    await withTables({ ...layout, node: { ...layout.node, hintBytesMax: 0 } }, async (world) => {
       const counts = watchRowCounts()
       await writeAlone(world, padded(ROWS, bytes))
       await untilRowsAt(world, 1, ROWS)
@@ -346,17 +347,20 @@ describe('streams', () => {
   )
 
   test.each(LAYOUTS)('a comparison in %s: each target gets each cell once', async (_, layout) => {
-    await withTables({ ...layout, node: { hintBytesMax: 0 }, tuning }, async (world) => {
-      const counts = watchRowCounts()
-      const added = jest.spyOn(StagedTail.prototype, 'add')
-      const served = jest.spyOn(TailSource.prototype, 'page')
-      const targets = layout === TWO_NODES ? 1 : 2
-      await writeAlone(world, padded(ROWS, 100))
-      for (let i = 1; i <= targets; i += 1) await untilRowsAt(world, i, ROWS)
-      expect([...counts]).toEqual([ROWS])
-      expect(added.mock.calls.flat(2)).toHaveLength(targets * ROWS)
-      expect(new Set(served.mock.contexts).size).toBe(targets)
-    })
+    await withTables(
+      { ...layout, node: { ...layout.node, hintBytesMax: 0 }, tuning },
+      async (world) => {
+        const counts = watchRowCounts()
+        const added = jest.spyOn(StagedTail.prototype, 'add')
+        const served = jest.spyOn(TailSource.prototype, 'page')
+        const targets = layout === TWO_NODES ? 1 : 2
+        await writeAlone(world, padded(ROWS, 100))
+        for (let i = 1; i <= targets; i += 1) await untilRowsAt(world, i, ROWS)
+        expect([...counts]).toEqual([ROWS])
+        expect(added.mock.calls.flat(2)).toHaveLength(targets * ROWS)
+        expect(new Set(served.mock.contexts).size).toBe(targets)
+      },
+    )
   })
 
   test('a new replica: the batch arrives in one step', async () => {

@@ -27,6 +27,7 @@ export interface PlanFlags {
   readonly cassandra?: boolean | string
   readonly rf?: string
   readonly datacenters?: string
+  readonly home?: string
   readonly latency?: string
   readonly secretFile?: string
   readonly tls?: boolean
@@ -68,7 +69,12 @@ export function planCluster(
   foundings: readonly Founding[] = [],
   hasHosts = true,
 ): ClusterPlan {
-  const { datacenters, latency, rf, ...common } = flags
+  const { datacenters, home, latency, rf, ...common } = flags
+  if (home !== undefined && datacenters === undefined) {
+    throw configError(
+      '--home needs --datacenters; in a running cluster, use: cassio members --home',
+    )
+  }
   const names = datacenters === undefined ? undefined : parseSites(datacenters)
   if (names !== undefined && (flags.nodes ?? `${names.length}`) !== `${names.length}`) {
     throw configError(`--datacenters has ${names.length} nodes, but --nodes is ${flags.nodes}`)
@@ -79,7 +85,10 @@ export function planCluster(
   const delayed = latencyMs ? { ...plan, latencyMs } : plan
   if (names === undefined) return delayed
   const sites = new Map(plan.ports.map((port, at) => [port, names[at]!]))
-  if (plan.known === undefined) return { ...delayed, sites, replicas: foundingReplicas(names, rf) }
+  if (plan.known === undefined) {
+    const replicas = foundingReplicas(names, rf)
+    return { ...delayed, sites, replicas, ...(home !== undefined && { home }) }
+  }
   if (plan.ports.every((port) => plan.sites?.get(port) === sites.get(port))) return delayed
   throw new CassioError(
     'CASSIO_FOUNDING_MISMATCH',

@@ -8,7 +8,11 @@ import { runVerb } from '../../../src/verbs/run'
 
 it('verbs: keyspace: creates, changes, drops and lists, and explains mistakes', async () => {
   const node = { partitionBits: 10 }
-  const cluster = await startCluster({ simulated: true, datacenters: { east: 2, west: 1 }, node })
+  const cluster = await startCluster({
+    simulated: true,
+    datacenters: { east: 2, west: 1 },
+    node: { ...node, home: 'east' },
+  })
   const client = new CassioClient({
     contactPoints: cluster.contactPoints,
     ports: cluster.clientPorts(),

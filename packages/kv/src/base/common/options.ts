@@ -131,7 +131,7 @@ export interface NodeOptions {
   readonly addedLatencyMs?: number | undefined
   /**
    * The home: the datacenters whose replicas decide on QUORUM and atomic operations, as in
-   * 'east,west'. Default: the first in `replicas`.
+   * 'east,west'. Default: all in `replicas`.
    */
   readonly home?: string | undefined
   /** The key space is divided into 2 ** partitionBits partitions. 10 to 20; default 12. */
@@ -471,7 +471,7 @@ export const NODE_OPTION_TABLE: OptionTable<CurrentOptions> = Object.freeze({
   home: {
     type: 'text',
     optional: true,
-    doc: 'Found it with this home, as in east,west; by default the first datacenter of the replicas.',
+    doc: 'Found it with only these datacenters deciding at QUORUM, as in east; by default all do.',
   },
   partitionBits: integer(
     12,

@@ -7,7 +7,8 @@ export interface SchemeOptions {
 }
 
 /**
- * Parses the options into a scheme: the replicas per datacenter, and the home datacenters.
+ * Parses the options into a scheme: the replicas per datacenter, and the home datacenters. Without
+ * `home`, all datacenters are homes.
  * @returns undefined if the options name no datacenters.
  * @throws RangeError, which names the option that is wrong.
  */
@@ -22,7 +23,7 @@ export function foundingScheme({ replicas, home }: SchemeOptions): Scheme | unde
   if (sum > ROW_HOLDERS_MAX || factors.some(([, factor]) => factor === 0)) {
     throw new RangeError(`replicas: a datacenter has at least 1, all at most ${ROW_HOLDERS_MAX}`)
   }
-  const homes = home?.split(',').map((name) => name.trim()) ?? names.slice(0, 1)
+  const homes = home?.split(',').map((name) => name.trim()) ?? names
   const unknown = homes.find((name) => !names.includes(name))
   if (unknown !== undefined) {
     throw new RangeError(`home: there is no datacenter ${unknown}, only ${names.join(', ')}`)

@@ -2,7 +2,6 @@ import {
   CassioError,
   type ClusterMap,
   DEFAULT_KEYSPACE,
-  homeOf,
   isSameScheme,
   KEYSPACE_COUNT_MAX,
   type Keyspace,
@@ -22,7 +21,7 @@ import type { ReuseCheck } from './name-reuse'
 import { withoutRecordsOf } from './plan/lost-replicas'
 import { changedScheme } from './plan/plan-schemes'
 import { targetChange, targetOf } from './plan/plan-target'
-import { replicasOf } from './plan/replications'
+import { impliedHome, replicasOf } from './plan/replications'
 
 /**
  * Applies an operator's edits to the keyspaces of the cluster map. Pure.
@@ -166,8 +165,8 @@ function newReplicas(map: ClusterMap, settings: KeyspaceSettings): Replicas {
   const { factors } = settings
   if (factors === undefined || map.scheme === undefined) return changedReplicas(map, map, settings)
   const named = Object.keys(factors).filter((name) => factors[name]! > 0)
-  const homes = homeOf(map.scheme).filter((name) => named.includes(name))
-  const { home = homes.length > 0 ? homes : named.slice(0, 1) } = settings
+  const homes = impliedHome(map.scheme, named).filter((name) => named.includes(name))
+  const { home = homes.length > 0 ? homes : named } = settings
   return replicasOf(changedScheme(map, [], { factors, home }))
 }
 

@@ -6,7 +6,7 @@ import { begin, nodes, settle, upgraded } from '../members/plan/plan-support'
 import { foundMap, joined, makeMember } from '../members/support'
 
 const founded = joined(upgraded(foundMap(nodes('a', 'east'), 1)), ...nodes('xy', 'west'))
-const two = settle(begin(founded, { add: ['west'], factors: { west: 2 } }))
+const two = settle(begin(founded, { add: ['west'], factors: { west: 2 }, home: ['east'] }))
 const old = makeMember('x')
 const empty = makeMember('n', { address: old.address, datacenter: 'west' })
 const returned = joined(two, empty)

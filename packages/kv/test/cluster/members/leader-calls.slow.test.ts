@@ -95,7 +95,7 @@ test('leader calls: a node stops while a call waits for a leader: the call ends 
 deepTest('leader calls: edits keep the leader busy over slow links: a drain still ends', () => {
   const node = { secret: SECRET, partitionBits: 10 }
   return withCluster(
-    { datacenters: { a: 4, b: 1, c: 1 }, latencyMs: 40, node },
+    { datacenters: { a: 4, b: 1, c: 1 }, latencyMs: 40, node: { ...node, home: 'a' } },
     async (cluster) => {
       const world = new AccessWorld(cluster)
       await cluster.advance(15_000)
@@ -155,26 +155,29 @@ test('leader calls: a removal with loss ends a tombstone hold: earlier plans are
 deepTest('leader calls: refused edits keep the leader busy: the feature level still rises', () => {
   const node = { secret: SECRET, partitionBits: 10, featureLevelMax: 6 }
   const datacenters = { a: 1, b: 1, c: 1 }
-  return withCluster({ datacenters, latencyMs: 40, node }, async (cluster) => {
-    for (const index of [0, 1, 2]) {
-      await cluster.advance(10_000)
-      await cluster.run(cluster.restart(index, { featureLevelMax: 7 }))
-    }
-    const world = new AccessWorld(cluster)
-    const edit = { do: 'change-user', name: 'absent', rules: [{ do: 'revoke-tokens' }] }
-    let isOver = false
-    const editing = Array.from({ length: 4 }, async () => {
-      while (!isOver) {
-        await failure(world.start('access', edit))
-        await sleep(cluster.clientPorts().timers, 50)
+  return withCluster(
+    { datacenters, latencyMs: 40, node: { ...node, home: 'a' } },
+    async (cluster) => {
+      for (const index of [0, 1, 2]) {
+        await cluster.advance(10_000)
+        await cluster.run(cluster.restart(index, { featureLevelMax: 7 }))
       }
-    })
-    await cluster.advance(20_000)
-    const { featureLevel } = authorityOf(cluster, 0).map
-    isOver = true
-    await cluster.run(Promise.all(editing))
-    expect(featureLevel).toBe(7)
-  })
+      const world = new AccessWorld(cluster)
+      const edit = { do: 'change-user', name: 'absent', rules: [{ do: 'revoke-tokens' }] }
+      let isOver = false
+      const editing = Array.from({ length: 4 }, async () => {
+        while (!isOver) {
+          await failure(world.start('access', edit))
+          await sleep(cluster.clientPorts().timers, 50)
+        }
+      })
+      await cluster.advance(20_000)
+      const { featureLevel } = authorityOf(cluster, 0).map
+      isOver = true
+      await cluster.run(Promise.all(editing))
+      expect(featureLevel).toBe(7)
+    },
+  )
 })
 
 test('peer calls: the peer leaves the cluster map: its pending calls fail at once', () =>

@@ -28,7 +28,7 @@ class Operator {
 
 /** Runs `body` once east is being given up. The keyspace shop had a replica on each side. */
 function afterLoss(body: (cluster: SimulatedCluster, west: Operator) => Promise<void>) {
-  const options = { datacenters: { east: 1, west: 1 }, node: { partitionBits: 10 } }
+  const options = { datacenters: { east: 1, west: 1 }, node: { partitionBits: 10, home: 'east' } }
   return withCluster(options, async (cluster) => {
     const west = await Operator.at(cluster, 1)
     await cluster.run(west.client.keyspaces.create('shop'))

@@ -27,7 +27,7 @@ export async function startSites(
     seed,
     datacenters: { east: 3, west: 3 },
     latencyMs,
-    node: { partitionBits: 10, repairLagMs: 3_600_000, ...node },
+    node: { partitionBits: 10, home: 'east', repairLagMs: 3_600_000, ...node },
   })
   await cluster.advance(1_500)
   return cluster

@@ -153,31 +153,37 @@ test.each([
     ['of the home, beside two datacenters', 'east', { east: 1, north: 1, west: 3 }],
   ),
 ])('salvage: the only replica %s: is rebuilt with all writes', async (_, name, datacenters) => {
-  await withCluster({ datacenters, latencyMs: 20, seed: 1, node }, async (cluster) => {
-    const { index, client, far } = await damageOnlyReplica(cluster, name)
-    await cluster.advance(3_000)
-    const loads = [client, far].map((each, i) => keepBusy(cluster, each, BUSY[i]!, 20_000))
-    await cluster.run(Promise.all(loads))
-    await expectRebuilt(cluster, index, client)
-    for (const key of ELSEWHERE) expect(await cluster.run(far.get(key, LOCAL))).toBe(key)
-  })
+  await withCluster(
+    { datacenters, latencyMs: 20, seed: 1, node: { ...node, home: 'east' } },
+    async (cluster) => {
+      const { index, client, far } = await damageOnlyReplica(cluster, name)
+      await cluster.advance(3_000)
+      const loads = [client, far].map((each, i) => keepBusy(cluster, each, BUSY[i]!, 20_000))
+      await cluster.run(Promise.all(loads))
+      await expectRebuilt(cluster, index, client)
+      for (const key of ELSEWHERE) expect(await cluster.run(far.get(key, LOCAL))).toBe(key)
+    },
+  )
 })
 
 deepTest('salvage: the voters get another leader after each step: the rebuild ends', async () => {
   for (const step of [1, 2, 3, 4]) {
     const datacenters = { east: 1, west: 3 }
-    await withCluster({ datacenters, latencyMs: 20, seed: 1, node }, async (cluster) => {
-      const { index, client } = await damageOnlyReplica(cluster, 'east')
-      const epochOf = () => cluster.node(1).context.view.map.epoch
-      const epoch = epochOf()
-      for (let i = 0; i < 2_000 && epochOf() < epoch + step; i += 1) await cluster.advance(10)
-      const leader = [0, 1, 2, 3].find(
-        (each) => insideOf(cluster.node(each)).membership.changes.authority.isLeader,
-      )!
-      await cluster.run(cluster.restart(leader))
-      await cluster.advance(60_000)
-      await expectRebuilt(cluster, index, client)
-    })
+    await withCluster(
+      { datacenters, latencyMs: 20, seed: 1, node: { ...node, home: 'east' } },
+      async (cluster) => {
+        const { index, client } = await damageOnlyReplica(cluster, 'east')
+        const epochOf = () => cluster.node(1).context.view.map.epoch
+        const epoch = epochOf()
+        for (let i = 0; i < 2_000 && epochOf() < epoch + step; i += 1) await cluster.advance(10)
+        const leader = [0, 1, 2, 3].find(
+          (each) => insideOf(cluster.node(each)).membership.changes.authority.isLeader,
+        )!
+        await cluster.run(cluster.restart(leader))
+        await cluster.advance(60_000)
+        await expectRebuilt(cluster, index, client)
+      },
+    )
   }
 })
 
@@ -190,36 +196,45 @@ async function damageOld(cluster: SimulatedCluster, indexes: readonly number[]):
 }
 
 test('salvage: both replicas are damaged: neither is emptied', async () => {
-  await withCluster({ datacenters: { east: 1, west: 1 }, seed: 1, node }, async (cluster) => {
-    await damageOld(cluster, [0, 1])
-    await cluster.advance(25_000)
-    for (const index of [0, 1]) {
-      expect(await cluster.run(storeOf(cluster, index).damagedPartitions())).toEqual(PARTITIONS)
-    }
-  })
+  await withCluster(
+    { datacenters: { east: 1, west: 1 }, seed: 1, node: { ...node, home: 'east' } },
+    async (cluster) => {
+      await damageOld(cluster, [0, 1])
+      await cluster.advance(25_000)
+      for (const index of [0, 1]) {
+        expect(await cluster.run(storeOf(cluster, index).damagedPartitions())).toEqual(PARTITIONS)
+      }
+    },
+  )
 })
 
 deepTest('salvage: the intact replica is being removed: it stays until a cancel', async () => {
-  await withCluster({ datacenters: { east: 1, west: 1 }, seed: 1, node }, async (cluster) => {
-    await damageOld(cluster, [0])
-    await cluster.advance(100)
-    await cluster.run(cluster.members.begin({ factors: { west: 0 } }))
-    await cluster.advance(40_000)
-    expect([...rowsOf(cluster).keys()].sort()).toEqual(PARTITIONS)
-    expect([...(await cluster.run(contentsOf(cluster, 1))).keys()].sort()).toEqual(OLD.toSorted())
-    await cluster.run(cluster.members.cancel())
-    await cluster.advance(60_000)
-    expect([...(await cluster.run(contentsOf(cluster, 0))).keys()].sort()).toEqual(OLD.toSorted())
-  })
+  await withCluster(
+    { datacenters: { east: 1, west: 1 }, seed: 1, node: { ...node, home: 'east' } },
+    async (cluster) => {
+      await damageOld(cluster, [0])
+      await cluster.advance(100)
+      await cluster.run(cluster.members.begin({ factors: { west: 0 } }))
+      await cluster.advance(40_000)
+      expect([...rowsOf(cluster).keys()].sort()).toEqual(PARTITIONS)
+      expect([...(await cluster.run(contentsOf(cluster, 1))).keys()].sort()).toEqual(OLD.toSorted())
+      await cluster.run(cluster.members.cancel())
+      await cluster.advance(60_000)
+      expect([...(await cluster.run(contentsOf(cluster, 0))).keys()].sort()).toEqual(OLD.toSorted())
+    },
+  )
 })
 
 test('salvage: a member may run 0.4.0: the row does not move', async () => {
   const options = { ...node, featureLevelMax: FeatureLevel.salvage - 1 }
   const datacenters = { east: 1, west: 1 }
-  await withCluster({ datacenters, seed: 1, node: options }, async (cluster) => {
-    await damageOld(cluster, [1])
-    await cluster.advance(12_000)
-    expect(await cluster.run(storeOf(cluster, 1).damagedPartitions())).toEqual(PARTITIONS)
-    expect(rowsOf(cluster).size).toBe(0)
-  })
+  await withCluster(
+    { datacenters, seed: 1, node: { ...options, home: 'east' } },
+    async (cluster) => {
+      await damageOld(cluster, [1])
+      await cluster.advance(12_000)
+      expect(await cluster.run(storeOf(cluster, 1).damagedPartitions())).toEqual(PARTITIONS)
+      expect(rowsOf(cluster).size).toBe(0)
+    },
+  )
 })

@@ -145,63 +145,72 @@ describe('rows that move between datacenters', () => {
   it('west is removed: the writes that only west has acknowledged reach the home', async () => {
     const options = { ...node, hintBytesMax: 0, antiEntropy: false }
     const datacenters = { east: 3, west: byTier(1, 3) }
-    await withCluster({ datacenters, latencyMs: 40, seed: 3, node: options }, async (cluster) => {
-      const client = await clientIn(cluster, 'west')
-      await writeWhileCut(cluster, client, 'west')
-      cluster.heal()
-      await cluster.advance(10_000)
-      expect(await keysOn(cluster, 0, 'west')).toBe(0)
-      await cluster.run(cluster.members.change({ factors: { west: 0 } }), LIMIT_MS)
-      let held = 0
-      for (const index of [0, 1, 2]) held += await keysOn(cluster, index, 'west')
-      expect(held).toBeGreaterThanOrEqual(2 * CUT_WRITES)
-      await cluster.advance(1_000)
-      expect(await keysOn(cluster, 3, 'west')).toBe(0)
-    })
+    await withCluster(
+      { datacenters, latencyMs: 40, seed: 3, node: { ...options, home: 'east' } },
+      async (cluster) => {
+        const client = await clientIn(cluster, 'west')
+        await writeWhileCut(cluster, client, 'west')
+        cluster.heal()
+        await cluster.advance(10_000)
+        expect(await keysOn(cluster, 0, 'west')).toBe(0)
+        await cluster.run(cluster.members.change({ factors: { west: 0 } }), LIMIT_MS)
+        let held = 0
+        for (const index of [0, 1, 2]) held += await keysOn(cluster, index, 'west')
+        expect(held).toBeGreaterThanOrEqual(2 * CUT_WRITES)
+        await cluster.advance(1_000)
+        expect(await keysOn(cluster, 3, 'west')).toBe(0)
+      },
+    )
   })
 
   deepTest(
     'the home moves, and replicas turn out to be damaged: they are refilled, and it ends',
     async () => {
       const datacenters = { east: 2, west: 2 }
-      await withCluster({ datacenters, seed: 5, node }, async (cluster) => {
-        await cluster.run(cluster.members.begin({ home: ['west'] }))
-        const damaged = [0, 1, 2, 3].map((index) => pretendDamage(cluster, index, 10 * index))
-        const misplaced = () => cluster.node(0).context.view.map.rows.size
-        for (let seconds = 0; seconds < 40; seconds += 1) {
-          await cluster.advance(1_000)
-          if (misplaced() === 0) break
-        }
-        expect(misplaced()).toBe(0)
-        expect(damaged.flatMap((each) => [...each])).toEqual([])
-      })
+      await withCluster(
+        { datacenters, seed: 5, node: { ...node, home: 'east' } },
+        async (cluster) => {
+          await cluster.run(cluster.members.begin({ home: ['west'] }))
+          const damaged = [0, 1, 2, 3].map((index) => pretendDamage(cluster, index, 10 * index))
+          const misplaced = () => cluster.node(0).context.view.map.rows.size
+          for (let seconds = 0; seconds < 40; seconds += 1) {
+            await cluster.advance(1_000)
+            if (misplaced() === 0) break
+          }
+          expect(misplaced()).toBe(0)
+          expect(damaged.flatMap((each) => [...each])).toEqual([])
+        },
+      )
     },
   )
 
   it('the home is lost: the next one has the writes of all survivors', async () => {
     const options = { ...node, hintBytesMax: 0, antiEntropy: false }
     const datacenters = { east: 1, north: 1, west: 3 }
-    await withCluster({ datacenters, latencyMs: 40, seed: 4, node: options }, async (cluster) => {
-      const west = await clientIn(cluster, 'west')
-      await cluster.run(west.set('west 0', 'old', { consistency: 'ALL' }))
-      await writeWhileCut(cluster, west, 'west')
-      // This round writes the old value again, with a higher stamp, and only north gets it.
-      await cluster.advance(100)
-      const { serial, time } = insideOf(cluster.node(0))
-      const idle = () => ({ result: null })
-      await cluster.run(() => serial.run(Buffer.from('west 0'), idle, time.refresh() + 1_000))
-      await cluster.advance(1_000)
-      await writeWhileCut(cluster, await clientIn(cluster, 'north'), 'north')
-      cluster.kill(0)
-      cluster.heal()
-      await cluster.advance(10_000)
-      const lost = { lost: ['east'], home: ['west'], acceptLoss: true }
-      await cluster.run(cluster.members.change(lost), LIMIT_MS)
-      expect(schemeOf(cluster, 2)).toBe('north=1, west=3 (home)')
-      for (const key of [...keysOf('west'), ...keysOf('north')]) {
-        expect(await cluster.run(west.get(key, { consistency: 'SERIAL' }))).toBe(key)
-      }
-    })
+    await withCluster(
+      { datacenters, latencyMs: 40, seed: 4, node: { ...options, home: 'east' } },
+      async (cluster) => {
+        const west = await clientIn(cluster, 'west')
+        await cluster.run(west.set('west 0', 'old', { consistency: 'ALL' }))
+        await writeWhileCut(cluster, west, 'west')
+        // This round writes the old value again, with a higher stamp, and only north gets it.
+        await cluster.advance(100)
+        const { serial, time } = insideOf(cluster.node(0))
+        const idle = () => ({ result: null })
+        await cluster.run(() => serial.run(Buffer.from('west 0'), idle, time.refresh() + 1_000))
+        await cluster.advance(1_000)
+        await writeWhileCut(cluster, await clientIn(cluster, 'north'), 'north')
+        cluster.kill(0)
+        cluster.heal()
+        await cluster.advance(10_000)
+        const lost = { lost: ['east'], home: ['west'], acceptLoss: true }
+        await cluster.run(cluster.members.change(lost), LIMIT_MS)
+        expect(schemeOf(cluster, 2)).toBe('north=1, west=3 (home)')
+        for (const key of [...keysOf('west'), ...keysOf('north')]) {
+          expect(await cluster.run(west.get(key, { consistency: 'SERIAL' }))).toBe(key)
+        }
+      },
+    )
   })
 })
 

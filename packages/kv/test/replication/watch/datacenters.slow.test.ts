@@ -48,7 +48,7 @@ interface Sites {
 
 /** Runs `body` inside the simulation of two datacenters, of which east is the home. */
 function withSites(options: Partial<SimulatedClusterOptions>, body: (s: Sites) => Promise<void>) {
-  const node = { partitionBits: 10, ...options.node }
+  const node = { partitionBits: 10, home: 'east', ...options.node }
   const layout = { datacenters: { east: 3, west: 3 }, latencyMs: 40, ...options, node }
   return withCluster(layout, async (cluster) => {
     const clientIn = (datacenter: string, more: ClientOptions = {}, name = datacenter) =>

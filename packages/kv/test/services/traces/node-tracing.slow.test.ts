@@ -196,19 +196,22 @@ describe('traces: the tree of spans', () => {
     }))
 
   test('a write is relayed to another datacenter: its span there has a commit, and ends', () =>
-    withTraces({ datacenters: { east: 1, west: 2 } }, async ({ cluster, collector }) => {
-      const headers = { traceparent: TRACEPARENT }
-      await ask(cluster, 'PUT', '/v1/keys/key', { headers, body: 'value' })
-      await cluster.advance(2_100)
-      expect(treeOf(PARENT, collector.spans)).toEqual([
-        '> PUT /v1/keys/{key...}',
-        '  commit',
-        '  replica write',
-        '    > replica write',
-        '      commit',
-      ])
-      expect(collector.spans.filter(({ attributes }) => 'error.type' in attributes)).toEqual([])
-    }))
+    withTraces(
+      { datacenters: { east: 1, west: 2 }, node: { home: 'east' } },
+      async ({ cluster, collector }) => {
+        const headers = { traceparent: TRACEPARENT }
+        await ask(cluster, 'PUT', '/v1/keys/key', { headers, body: 'value' })
+        await cluster.advance(2_100)
+        expect(treeOf(PARENT, collector.spans)).toEqual([
+          '> PUT /v1/keys/{key...}',
+          '  commit',
+          '  replica write',
+          '    > replica write',
+          '      commit',
+        ])
+        expect(collector.spans.filter(({ attributes }) => 'error.type' in attributes)).toEqual([])
+      },
+    ))
 
   test('one node: its shortcuts have their spans', () =>
     withTraces({ nodes: 1 }, async ({ client, treeOf: tree }) => {

@@ -204,7 +204,7 @@ describe('http: browsing', () => {
     ['at feature level 5', { east: 1, west: 1 }, { featureLevelMax: 5 }, 'shop'],
     ['at feature level 0', undefined, { featureLevelMax: 0 }, 'default'],
   ])("http: the console's routes: work %s", async (_, datacenters, level, keyspace) => {
-    const node = { partitionBits: 10, slowRequestMs: 1, ...level }
+    const node = { partitionBits: 10, slowRequestMs: 1, home: datacenters && 'east', ...level }
     const size = datacenters === undefined ? { nodes: 2 } : { datacenters }
     const cluster = await startCluster({ ...size, node, simulated: true, seed: 'routes' })
     // Every write must take long enough for the slow log.

@@ -56,7 +56,11 @@ function rowsFor(text: string): string[] {
 /** The reports of a node in west, which has written to a keyspace and then lost the home. */
 async function cutOffWest(): Promise<{ text: string; status: NodeStatus }> {
   let reports!: { text: string; status: NodeStatus }
-  const options = { datacenters: { east: 1, west: 2 }, node: { partitionBits: 10 }, seed: 'cut' }
+  const options = {
+    datacenters: { east: 1, west: 2 },
+    node: { partitionBits: 10, home: 'east' },
+    seed: 'cut',
+  }
   await withCluster(options, async (cluster) => {
     const node = cluster.nodesIn('west')[0]!
     const send = async (method: string, path: string, body: string) =>

@@ -16,7 +16,8 @@ let cluster: SimulatedCluster
 let admin: CassioClient
 
 async function start(options: object, datacenter?: string): Promise<void> {
-  cluster = await startCluster({ simulated: true, seed: 'leases', node, ...options })
+  const given = { ...(options.node ?? node), home: options.datacenters && 'east' }
+  cluster = await startCluster({ simulated: true, seed: 'leases', ...options, node: given })
   admin = await connect(cluster, 'admin', { datacenter })
 }
 

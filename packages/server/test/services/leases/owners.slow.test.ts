@@ -16,7 +16,13 @@ async function withSites(
   run: (cluster: SimulatedCluster, east: CassioClient, west: CassioClient) => Promise<void>,
 ): Promise<void> {
   const datacenters = byTier({ east: 1, west: 1 }, { east: 3, west: 3 })
-  const cluster = await startCluster({ simulated: true, seed, datacenters, latencyMs: 20, node })
+  const cluster = await startCluster({
+    simulated: true,
+    seed,
+    datacenters,
+    latencyMs: 20,
+    node: { ...node, home: 'east' },
+  })
   try {
     const east = await connect(cluster, 'e', { datacenter: 'east' })
     const west = await connect(cluster, 'w', { datacenter: 'west', consistency: 'LOCAL_QUORUM' })

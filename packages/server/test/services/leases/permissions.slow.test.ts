@@ -24,7 +24,12 @@ describe('leases: permissions', () => {
   test('leases: in a keyspace, from outside its home: only the grants of that keyspace count', async () => {
     const node = { secret: SECRET, partitionBits: 10 }
     const datacenters = { east: 1, west: 1 }
-    const cluster = await startCluster({ datacenters, node, simulated: true, seed: 'grants' })
+    const cluster = await startCluster({
+      datacenters,
+      node: { ...node, home: 'east' },
+      simulated: true,
+      seed: 'grants',
+    })
     try {
       const world = new AccessWorld(cluster)
       const root = await connect(cluster, 'root', { secret: SECRET })

@@ -13,7 +13,7 @@ const SITES = {
   seed: 'sql in datacenters',
   datacenters: { east: 1, west: 1 },
   latencyMs: 40,
-  node: { partitionBits: 10, defaultLevel: 'LOCAL_QUORUM' },
+  node: { partitionBits: 10, defaultLevel: 'LOCAL_QUORUM', home: 'east' },
 } as const
 
 afterEach(() => jest.restoreAllMocks())

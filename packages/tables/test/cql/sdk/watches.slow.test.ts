@@ -174,7 +174,7 @@ test('cql.watch: below feature level 8: refused, while statements work', () =>
 test('cql.watch: at LOCAL_QUORUM: goes on during a cut, and then shows the writes from afar', () => {
   const replication = "{'class': 'NetworkTopologyStrategy', 'east': 1, 'west': 1}"
   return withSdk(
-    { datacenters: { east: 1, west: 1 }, replication },
+    { datacenters: { east: 1, west: 1 }, node: { home: 'east' }, replication },
     async ({ cluster, connect }) => {
       const local = { consistency: 'LOCAL_QUORUM' } as const
       const clientIn = (datacenter: string) =>

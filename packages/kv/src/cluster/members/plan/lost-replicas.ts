@@ -2,12 +2,11 @@ import {
   type ClusterMap,
   FeatureLevel,
   featureLevelOf,
-  homeOf,
   type Keyspace,
   type KeyspaceSettings,
   schemeOf,
 } from '@cassiopeia/protocol'
-import { factorIn, machinesIn, replicasOf, type Sharing } from './replications'
+import { factorIn, impliedHome, machinesIn, replicasOf, type Sharing } from './replications'
 
 /**
  * Records the replicas that a keyspace loses when `cassio members --lost` gives up a datacenter, so
@@ -15,7 +14,7 @@ import { factorIn, machinesIn, replicasOf, type Sharing } from './replications'
  *
  * 1. `--lost` records the keyspace's replication factor in each datacenter that it gives up.
  * 2. A change that adds nodes to such a datacenter restores the factor, up to the number of nodes.
- *    The home datacenters stay the same. The record is deleted once the full factor is restored.
+ *    `impliedHome` gives the homes. The record is deleted once the full factor is restored.
  * 3. `cassio keyspace NAME --rf` deletes the record of each datacenter that it names. A plain `--rf
  *    N` counts as naming all datacenters in which the keyspace has replicas.
  *
@@ -52,7 +51,8 @@ export function withReplicasBack<Goal extends Sharing>(map: ClusterMap, goal: Go
     for (const { datacenter, factor } of lostReplicas.filter(grows)) {
       factors.set(datacenter, Math.min(factor, nodesIn(datacenter)))
     }
-    const next = schemeOf(Object.fromEntries(factors), homeOf(scheme))
+    const home = impliedHome(scheme, [...factors.keys()], goal.scheme)
+    const next = schemeOf(Object.fromEntries(factors), home)
     const restored = { ...keyspace, ...replicasOf(next) }
     const left = lostReplicas.filter((each) => factorIn(restored, each.datacenter) < each.factor)
     return withRecords(restored, left)

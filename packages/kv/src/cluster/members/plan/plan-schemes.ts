@@ -10,7 +10,13 @@ import {
 } from '@cassiopeia/protocol'
 import { recordsLostReplicas, withLossRecorded } from './lost-replicas'
 import { checkDatacenter, refuse } from './plan-input'
-import { datacentersOf, type Replication, replicasOf, type Sharing } from './replications'
+import {
+  datacentersOf,
+  impliedHome,
+  type Replication,
+  replicasOf,
+  type Sharing,
+} from './replications'
 
 /** The replication factors and schemes (replicas per datacenter) of all keyspaces. */
 export type Replicas = Omit<Sharing, 'members'>
@@ -58,7 +64,7 @@ export function plannedReplicas(map: ClusterMap, requested: MembersRequest): Rep
 
 /**
  * Applies `--rf` and `--home` to a scheme. Only the datacenters that they name change; a factor of
- * 0 removes the datacenter.
+ * 0 removes the datacenter. Without `--home`, the homes are those of `impliedHome`.
  *
  * @throws CassioError CASSIO_REFUSED for unknown names, and if no home would be left.
  */
@@ -84,8 +90,8 @@ export function changedScheme(
   if (empty !== undefined) {
     throw refuse(`${empty} has no replicas, so it cannot be the home: add --rf ${empty}=N`)
   }
-  const homes = home ?? homeOf(present)
   const names = [...next.keys()].sort()
+  const homes = home ?? impliedHome(present, names, map.scheme)
   if (!names.some((name) => homes.includes(name))) {
     throw refuse(`no datacenter would be the home: name one of ${names.join(', ')} with --home`)
   }
@@ -106,7 +112,7 @@ function firstScheme(map: ClusterMap, { factors = {} }: SchemeRequest): Scheme {
   const example = holding.map((name) => `${name}=${map.replicationFactor}`).join(',')
   throw refuse(
     `the first --rf by datacenter must name all that hold data, also ${unnamed.join(', ')}: ` +
-      `as in --rf ${example} --home ${holding[0]}`,
+      `as in --rf ${example}`,
   )
 }
 

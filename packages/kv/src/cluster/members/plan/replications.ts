@@ -3,6 +3,7 @@ import {
   type ClusterMember,
   DEFAULT_KEYSPACE,
   homeFactor,
+  homeOf,
   type Keyspace,
   keyspaceNumber,
   machinesOf,
@@ -77,4 +78,20 @@ export function machinesIn(members: readonly ClusterMember[], site: Site): Clust
 
 export function firstPartitionOf({ id }: Replication, partitionBits: number): number {
   return keyspaceNumber(id) * 2 ** partitionBits
+}
+
+/**
+ * Returns the homes of a keyspace whose datacenters become `next`, if the operator names none.
+ *
+ * As in Cassandra, every datacenter decides at QUORUM, so one that is added becomes a home too.
+ * But a datacenter outside the home, in this keyspace or in the default keyspace, shows that the
+ * operator has chosen the homes. Then they stay.
+ */
+export function impliedHome(
+  present: Scheme,
+  next: readonly string[],
+  defaultScheme: Scheme = [],
+): readonly string[] {
+  const isChosen = [...present, ...defaultScheme].some(({ isHome }) => !isHome)
+  return isChosen ? homeOf(present) : next
 }

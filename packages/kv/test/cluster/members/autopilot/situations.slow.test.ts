@@ -128,7 +128,11 @@ deepTest('autopilot: the node that an operator adds dies: it is removed, and the
 
 deepTest('autopilot: the larger datacenter is cut off: it stays, and the home still grows', () =>
   withCluster(
-    { datacenters: { east: 1, west: 3 }, node: { ...node, replicas: 'east=1,west=1' }, tuning },
+    {
+      datacenters: { east: 1, west: 3 },
+      node: { ...node, replicas: 'east=1,west=1', home: 'east' },
+      tuning,
+    },
     async (cluster) => {
       const expectKeys = await fill(cluster)
       await removeDead(cluster)
@@ -145,11 +149,14 @@ deepTest('autopilot: the larger datacenter is cut off: it stays, and the home st
 )
 
 deepTest('autopilot: the only replica of a datacenter returns empty: an operator decides', () =>
-  withCluster({ datacenters: { east: 1, west: 1 }, node, tuning }, async (cluster) => {
-    wipe(cluster, 1)
-    await cluster.run(cluster.restart(1, ADD))
-    await untilObstacle(cluster, /replace.*may be lost/)
-  }),
+  withCluster(
+    { datacenters: { east: 1, west: 1 }, node: { ...node, home: 'east' }, tuning },
+    async (cluster) => {
+      wipe(cluster, 1)
+      await cluster.run(cluster.restart(1, ADD))
+      await untilObstacle(cluster, /replace.*may be lost/)
+    },
+  ),
 )
 
 deepTest('autopilot: a lane returns empty, then its whole machine: both are replaced', async () => {
@@ -183,7 +190,11 @@ deepTest('autopilot: one of two new nodes has too small a disk: the other gets i
 
 deepTest('autopilot: the replacement in one datacenter is refused: that in another is made', () =>
   withCluster(
-    { datacenters: { east: 4, west: 1 }, node: { ...node, replicas: 'east=3,west=1' }, tuning },
+    {
+      datacenters: { east: 4, west: 1 },
+      node: { ...node, replicas: 'east=3,west=1', home: 'east' },
+      tuning,
+    },
     async (cluster) => {
       const client = await connectClient(cluster)
       await fill(cluster)

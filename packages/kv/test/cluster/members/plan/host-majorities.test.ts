@@ -33,7 +33,7 @@ describe('host majorities', () => {
 
   test('a datacenter on one host: the plan warns, and so does the map afterwards', () => {
     const map = joined(upgraded(foundMap(nodesOn('x y z'), 3)), ...nodesOn('w w', 'west'))
-    const change = { add: ['west'], factors: { west: 2 } }
+    const change = { add: ['west'], factors: { west: 2 }, home: ['east'] }
     expect(describeHostMajorities(map)).toBeUndefined()
     expect(plan(map, change).plan.notes!.join()).toMatch('if it fails: w')
     expect(describeHostMajorities(settle(begin(map, change)))!.message).toMatch(/: w$/)

@@ -29,14 +29,14 @@ const EAST = ['a:1', 'b:1']
 const LOST = { lost: ['east'], home: ['west'], acceptLoss: true }
 
 const founded = joined(upgraded(foundMap(nodes('ab', 'east'), 2)), ...nodes('xy', 'west'))
-const two = settle(begin(founded, { add: ['west'], factors: { west: 2 } }))
+const two = settle(begin(founded, { add: ['west'], factors: { west: 2 }, home: ['east'] }))
 const shop = withKeyspace(two, 'shop', replicasOf(schemeOf({ east: 2, west: 1 }, ['east'])))
 const atLevel5 = withKeyspace(shop, 'local', replicasOf(schemeOf({ west: 1 }, ['west'])))
 const whole = upgraded(atLevel5, FeatureLevel.lostReplicas)
 const lost = decodeClusterMap(encodeClusterMap(settle(begin(whole, LOST, EAST))))
 
 function add(map: ClusterMap, names: string, datacenter = 'east'): ClusterMap {
-  const requested = { add: [datacenter], factors: { [datacenter]: 1 } }
+  const requested = { add: [datacenter], factors: { [datacenter]: 1 }, home: ['west'] }
   return begin(joined(map, ...nodes(names, datacenter)), requested)
 }
 
@@ -54,6 +54,18 @@ describe('lost replicas', () => {
     const back = add(lost, 'cd')
     expect(schemes(back).slice(1)).toEqual(['east=2, west=1 (home)', 'west=1 (home)'])
     expect([lostFactorsOf(back), problemsOf(back)]).toEqual([undefined, []])
+  })
+
+  test('it returns without --home: it decides at QUORUM again, in each of its keyspaces', () => {
+    const back = begin(joined(lost, ...nodes('cd', 'east')), {
+      add: ['east'],
+      factors: { east: 2 },
+    })
+    expect(schemes(back)).toEqual([
+      'east=2 (home), west=2 (home)',
+      'east=2 (home), west=1 (home)',
+      'west=1 (home)',
+    ])
   })
 
   test('the return is cancelled: the keyspace waits for the next one', () => {

@@ -22,7 +22,7 @@ import {
 } from './plan-support'
 
 const EAST = ['a:1', 'b:1', 'c:1', 'd:1']
-const ADD_WEST = { add: ['west'], factors: { west: 3 } }
+const ADD_WEST = { add: ['west'], factors: { west: 3 }, home: ['east'] }
 
 const one = joined(upgraded(foundMap(nodes('abcd', 'east'), 3)), ...nodes('wxyz', 'west'))
 const two = settle(begin(one, ADD_WEST))
@@ -69,11 +69,11 @@ describe('plan: datacenters', () => {
     expect(results).toEqual([false, true, true])
   })
 
-  it('data is spread already: the first scheme names all, and the home', () => {
+  it('data is spread already: the first scheme names all', () => {
     const spread = upgraded(foundMap([...nodes('abc', 'east'), ...nodes('xy', 'west')], 3))
     expect(() => plan(spread, { factors: { west: 2 } })).toThrow('all that hold data, also east')
     const factors = { east: 3, west: 2 }
-    expect(() => plan(spread, { factors })).toThrow('name one of east, west with --home')
+    expect(schemes(begin(spread, { factors }))).toEqual(['east=3 (home), west=2 (home)'])
     const begun = begin(spread, { factors, home: ['east'] })
     expect(new Set(holders(begun).map(String))).toEqual(new Set(['a:1,b:1,c:1,x:1,y:1']))
     expect(() => cancelChange(begun)).toThrow('cannot be undone')

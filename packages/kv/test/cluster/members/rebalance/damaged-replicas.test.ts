@@ -21,7 +21,9 @@ it('damaged replicas: two of one partition: the second is not refilled until the
 
 it('damaged replicas: in a datacenter: it leaves its own group, and is refilled', () => {
   const founded = joined(upgraded(foundMap(nodes('abc', 'east'), 3)), ...nodes('xyz', 'west'))
-  const map = settle(begin(founded, { add: ['west'], factors: { east: 3, west: 3 } }))
+  const map = settle(
+    begin(founded, { add: ['west'], factors: { east: 3, west: 3 }, home: ['east'] }),
+  )
   const damaged = new DamagedReplicas()
   damaged.onReport(4, { partitions: [1], versions: [map.versions[1]!] })
   // A node that is down in the home does not matter to west.

@@ -59,7 +59,7 @@ export function withScene(
   options: Parameters<typeof withCluster>[0] = {},
 ): Promise<unknown> {
   const layout = { seed: 1, datacenters: { east: 3, west: 3 }, latencyMs: LATENCY_MS, ...options }
-  const node = { partitionBits: 10, ...options.node }
+  const node = { partitionBits: 10, home: layout.datacenters && 'east', ...options.node }
   return withCluster({ ...layout, node }, (cluster) => body(new Scene(cluster), cluster))
 }
 
