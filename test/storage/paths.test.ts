@@ -88,7 +88,7 @@ async function keysIn(directory: string): Promise<string[]> {
   return keys
 }
 
-test('a store without the folder of its log is refused, unless a copy may have left it out', async () => {
+test('a store without the folder of its log is refused, unless the folder was empty', async () => {
   const store = await openStore({ directory: first }, ports)
   await store.set('key', 'value')
   await store.close()

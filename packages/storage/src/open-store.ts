@@ -1,6 +1,7 @@
 import { type DiskLock, messageOf, nodePorts, systemCode } from '@cassiopeia/env'
 import { CassioError, featureLevelOf } from '@cassiopeia/protocol'
-import { LogReplay } from './commit-log/replay'
+import { BATCH_HEADER_BYTES } from './commit-log/format'
+import { LogDamage, LogReplay } from './commit-log/replay'
 import { LogWriter } from './commit-log/writer'
 import { DiskSpaceMonitor, mergeHeadroomOf } from './engine/budgets/disk-space'
 import { cacheBytes } from './engine/budgets/memory-budget'
@@ -19,7 +20,8 @@ import { RereadingDisk } from './rereading-disk'
 import type { CellStore } from './store'
 import { BlockCache } from './table/block-cache'
 import { segmentFile } from './values/value-file-id'
-import { watermarksOf } from './watermarks'
+import { WATERMARK_FILE, WatermarkFile } from './watermark-file'
+import { WatermarkedDisk } from './watermarks'
 
 /** Each opening that writes adds a short segment. A store that finds more of them flushes. */
 const SHORT_SEGMENTS_MAX = 32
@@ -29,54 +31,80 @@ const SHORT_SEGMENTS_MAX = 32
  *
  * @param ports Clock, disk, threads and so on. Default: the real ones, without a log.
  * @throws CassioError CASSIO_CONFIG: wrong options; CASSIO_LOCKED: another process uses the
- *   directory; CASSIO_CORRUPT: damage that no crash explains; CASSIO_STORAGE: the disk failed.
+ *   directory; CASSIO_CORRUPT: damage that no crash explains, such as a lost log file;
+ *   CASSIO_STORAGE: the disk failed.
  */
 export async function openStore(
   options: StoreOptions,
   ports: StorePorts = nodePorts(),
 ): Promise<KeyValueStore> {
-  const settings = parseStoreOptions(options)
-  const { partitionOf, partitions } = settings
-  const cells = await openDirectory(settings, options, ports, true)
+  const { partitionOf, partitions } = parseStoreOptions(options)
+  const cells = await openEmbedded(options, ports)
   const { clock, timers } = ports
   return new KeyValueStore(cells, { clock, timers, partitionOf, partitions })
 }
 
-/** Like `openStore`, but opens the underlying cell store, whose caller supplies the stamps. */
-export async function openCellStore(options: StoreOptions, given: StorePorts): Promise<CellStore> {
-  return openDirectory(parseStoreOptions(options), options, given, false)
-}
-
 /**
- * @param usesRealPath Keeps the store in the directory that it has locked, even if the program
- *   changes its working directory, or a symbolic link in the path gets another target.
+ * Opens the cell store below `openStore`. It does for itself what a node does for its store: it
+ * reads bad sectors again, and keeps watermarks.
  */
-async function openDirectory(
-  parsed: StoreSettings,
-  options: StoreOptions,
-  given: StorePorts,
-  usesRealPath: boolean,
-): Promise<CellStore> {
+export async function openEmbedded(options: StoreOptions, given: StorePorts): Promise<CellStore> {
+  const parsed = parseStoreOptions(options)
   let { directory } = parsed
   try {
     await given.disk.makeDirectory(directory)
-    if (usesRealPath && given.disk.realPath) directory = await given.disk.realPath(directory)
-    const settings = { ...parsed, directory }
-    // A node's disk already rereads, and wrapping it would hide its watermarks.
-    const isOfNode = watermarksOf(given.disk) !== undefined
-    const ports = isOfNode ? given : { ...given, disk: new RereadingDisk(given, directory) }
-    const lock = await ports.disk.lock(`${directory}/LOCK`)
-    try {
-      return await openLocked(settings, options.featureLevelMax ?? Infinity, ports, lock)
-    } catch (error) {
-      await lock.release().catch((failure: unknown) => {
-        // Only log this error: the first error explains why opening failed.
-        ports.logger.warn('lock not released', { error: messageOf(failure) })
-      })
-      throw error
-    }
+    // The store stays in the directory that it has locked, even if the program changes its working
+    // directory, or a symbolic link in the path gets another target.
+    directory = (await given.disk.realPath?.(directory)) ?? directory
+    const rereading = new RereadingDisk(given, directory)
+    const file = new WatermarkFile(directory, { ...given, disk: rereading })
+    const disk = new WatermarkedDisk(rereading, file.watermarks)
+    const opened = await lockAndOpen({ ...parsed, directory }, options, { ...given, disk }, file)
+    // A brief program would cancel the flush by closing the store.
+    await opened.flushed
+    return opened.store
   } catch (error) {
+    if (error instanceof LogDamage) throw lostLogError(directory, error)
     throw asOpeningError(parsed.directory, error)
+  }
+}
+
+/**
+ * Opens the cell store of a node, whose caller supplies the stamps. It notices a lost log only if
+ * the caller's disk is a `WatermarkedDisk`.
+ */
+export async function openCellStore(options: StoreOptions, ports: StorePorts): Promise<CellStore> {
+  const settings = parseStoreOptions(options)
+  try {
+    await ports.disk.makeDirectory(settings.directory)
+    return (await lockAndOpen(settings, options, ports)).store
+  } catch (error) {
+    throw asOpeningError(settings.directory, error)
+  }
+}
+
+interface Opened {
+  readonly store: CellStore
+  /** The flush of a log that is too large or too scattered. Never rejects. */
+  readonly flushed: Promise<void> | undefined
+}
+
+async function lockAndOpen(
+  settings: StoreSettings,
+  { featureLevelMax = Infinity }: StoreOptions,
+  ports: StorePorts,
+  watermarkFile?: WatermarkFile,
+): Promise<Opened> {
+  const lock = await ports.disk.lock(`${settings.directory}/LOCK`)
+  try {
+    await watermarkFile?.read()
+    return await openLocked(settings, featureLevelMax, ports, lock, watermarkFile)
+  } catch (error) {
+    await lock.release().catch((failure: unknown) => {
+      // Only log this error: the first error explains why opening failed.
+      ports.logger.warn('lock not released', { error: messageOf(failure) })
+    })
+    throw error
   }
 }
 
@@ -86,7 +114,8 @@ async function openLocked(
   levelLimit: number,
   ports: StorePorts,
   lock: DiskLock,
-): Promise<CellStore> {
+  watermarkFile: WatermarkFile | undefined,
+): Promise<Opened> {
   const { directory } = settings
   const { disk, logger, clock } = ports
   const startedMs = clock.monotonicMs()
@@ -96,8 +125,6 @@ async function openLocked(
   })
   const logDirectory = `${directory}/commit-log`
   const tableDirectory = `${directory}/tables`
-  // A node's watermarks show whether it has lost a part of its log.
-  if (watermarksOf(disk) === undefined) await checkLogFolder(directory, ports)
   await disk.makeDirectory(logDirectory)
   await disk.makeDirectory(tableDirectory)
   const manifest = await Manifest.open(disk, directory, settings.partitions)
@@ -148,17 +175,32 @@ async function openLocked(
       memtables.length > WAITING_MAX && memtables.at(-1)!.usedBytes >= settings.memtableBytes
     await space.measure()
     engine = new StoreEngine(
-      { settings, ports, lock, tables, cache, space, memtables, pool, recovered, rule },
+      {
+        settings,
+        ports,
+        lock,
+        tables,
+        cache,
+        space,
+        memtables,
+        pool,
+        recovered,
+        rule,
+        watermarkFile,
+      },
       log,
     )
-    const isScattered = log.segments - log.bytes / settings.segmentBytes > SHORT_SEGMENTS_MAX
-    if (!space.full && (isScattered || space.unflushedBytes() > settings.memoryBytesMax)) {
-      // The flusher reports its own failures, and tries again.
-      const flushed = engine.flush().catch(() => {})
-      // A brief program would cancel the flush by closing the store. A node runs long enough.
-      if (watermarksOf(disk) === undefined) await flushed
+    // The watermark may be missing or behind: after a crash, or after a run of an earlier release.
+    // An empty batch at the end of the log shows that everything before it is durable.
+    const last = sealed.at(-1)
+    if (last !== undefined && last.fileBytes > last.durableBytes) {
+      const end = [last.number, last.durableBytes + BATCH_HEADER_BYTES]
+      watermarkFile?.watermarks.note(logDirectory, end)
     }
-    return engine
+    const isScattered = log.segments - log.bytes / settings.segmentBytes > SHORT_SEGMENTS_MAX
+    const isDue = !space.full && (isScattered || space.unflushedBytes() > settings.memoryBytesMax)
+    // The flusher reports its own failures, and tries again.
+    return { store: engine, flushed: isDue ? engine.flush().catch(() => {}) : undefined }
   } catch (error) {
     space.close()
     await tables.close()
@@ -166,20 +208,16 @@ async function openLocked(
   }
 }
 
-/**
- * Refuses a store that has lost the folder of its log. But some ways of copying leave out empty
- * folders, and such a copy must open. Only an empty `tables` shows that this is no such copy.
- */
-async function checkLogFolder(directory: string, { disk, logger }: StorePorts): Promise<void> {
-  const names = await disk.list(directory)
-  if (!names.includes('MANIFEST') || names.includes('commit-log')) return
-  const path = `${directory}/commit-log`
-  if (names.includes('tables') && (await disk.list(`${directory}/tables`)).length === 0) {
-    const message = `${path} is missing, with all writes since the last flush`
-    const advice = 'Put the folder back. To go on without these writes, create it.'
-    throw new CassioError('CASSIO_CORRUPT', message, { advice })
-  }
-  logger.warn('the folder of the log is missing; unless it was empty, writes are lost', { path })
+/** Adds the advice for a store without a node, which has no replicas to get the writes from. */
+function lostLogError(directory: string, damage: LogDamage): CassioError {
+  const message = `${damage.finding}. Acknowledged writes may be lost`
+  const files = damage.isOnlyShort
+    ? ''
+    : `move ${damage.file} and all later files out of commit-log, and `
+  const advice =
+    'Put the files of commit-log back, or restore a backup. To go on without the lost writes, ' +
+    `${files}delete ${directory}/${WATERMARK_FILE}.`
+  return new CassioError('CASSIO_CORRUPT', message, { advice }, { cause: damage })
 }
 
 /**

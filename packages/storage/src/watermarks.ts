@@ -6,8 +6,9 @@ export type Watermark = readonly number[]
 
 /**
  * Checksums cannot show that a file is missing, cut short, or an earlier version of itself. So
- * writers note a watermark after each sync, and a node keeps these in another file. A watermark is
- * only a lower bound. So an outdated one is still true, and no crash can look like damage.
+ * writers note a watermark after each sync, and a node or a `WatermarkFile` stores them. A
+ * watermark is only a lower bound. So an outdated one is still true, and no crash can look like
+ * damage.
  */
 export class Watermarks {
   /** Rises with each change. */
@@ -19,6 +20,7 @@ export class Watermarks {
   constructor(
     private readonly directory: string,
     readonly byName: Map<string, Watermark> = new Map(),
+    private readonly onChange?: () => void,
   ) {}
 
   of(path: string): Watermark | undefined {
@@ -28,6 +30,7 @@ export class Watermarks {
   note(path: string, watermark: Watermark): void {
     this.byName.set(this.nameOf(path), watermark)
     this.changes += 1
+    this.onChange?.()
   }
 
   /** Whether a file that reaches only as far as `found` has lost something. */
@@ -50,7 +53,7 @@ export interface RecordCopy {
   restoring?: Promise<unknown> | undefined
 }
 
-/** Carries the watermarks to all code that writes into a node's data directory. */
+/** Carries the watermarks to all code that writes into a data directory. */
 export class WatermarkedDisk extends ForwardingDisk {
   constructor(
     disk: Disk,

@@ -20,7 +20,7 @@ import { valueFilePath } from '../src/values/value-file-id'
 import {
   type CellFields,
   makeCell,
-  openClient,
+  openEmbeddedClient,
   partitionOf,
   type TestClient,
   type TestOptions,
@@ -181,7 +181,7 @@ export class CrashWorkload {
     }
     // Every second phase writes on the event loop, the others on another thread.
     const inlineWriteBytesMax = this.stats.length % 2 === 0 ? 0 : 64 * 1024
-    const opening = openClient(this.node.ports, {
+    const opening = openEmbeddedClient(this.node.ports, {
       ...TINY,
       inlineWriteBytesMax,
       ...options,
@@ -332,7 +332,7 @@ export async function expectIntact(run: CrashWorkload): Promise<void> {
   const underWay = run.groupUnderWay()
   await sim.run(
     async () => {
-      const client = await openClient(node.ports, TINY)
+      const client = await openEmbeddedClient(node.ports, TINY)
       await expectRight(client, node, allowed)
       await expectWhole(client, underWay)
       // The store accepts writes again, and the data survives a flush and a compaction.
@@ -347,12 +347,15 @@ export async function expectIntact(run: CrashWorkload): Promise<void> {
       expect(client.store.stats().damages).toEqual([])
       await client.store.close()
       await expectNoOrphans(node)
-      const again = await openClient(node.ports, TINY)
+      const again = await openEmbeddedClient(node.ports, TINY)
       await expectRight(again, node, allowed)
       await again.store.close()
       await expectNoOrphans(node)
       for (const snapshot of run.snapshots) {
-        const copy = await openClient(node.ports, { ...TINY, directory: snapshot.directory })
+        const copy = await openEmbeddedClient(node.ports, {
+          ...TINY,
+          directory: snapshot.directory,
+        })
         await expectRight(copy, node, snapshot.allowed)
         await copy.store.close()
       }
@@ -387,7 +390,9 @@ async function expectNoOrphans(node: SimProcess): Promise<void> {
     files.push(...(await disk.list(directory)).map((name) => `${directory}/${name}`))
   }
   expect(files.sort()).toEqual([...new Set(expected)].sort())
-  expect(await disk.list(DIRECTORY)).toEqual(['MANIFEST', 'commit-log', 'tables'])
+  // A store that has never written has no watermarks, and a crash may leave their temporary file.
+  const names = (await disk.list(DIRECTORY)).filter((name) => !name.startsWith('watermarks'))
+  expect(names).toEqual(['MANIFEST', 'commit-log', 'tables'])
 }
 
 /**

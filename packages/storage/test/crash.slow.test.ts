@@ -12,7 +12,14 @@ import { byTier } from '../../../test/tiers'
 import { MeteredDisk } from '../src/jobs/metered-disk'
 import { testPoints } from './crash-points'
 import { CrashWorkload, expectIntact, TINY } from './crash-workload'
-import { makeCell, openClient, partitionOf, recordingDisk, simulate } from './support'
+import {
+  makeCell,
+  openClient,
+  openEmbeddedClient,
+  partitionOf,
+  recordingDisk,
+  simulate,
+} from './support'
 
 /** Calls to try beyond the last one of the normal run, because retries add calls. */
 const CALLS_MORE = 20
@@ -102,7 +109,7 @@ describe('crash', () => {
       for (const calls of [1 + (seed % 7), 1 + (call % 61)]) {
         const limit = node.disk.ioCalls + calls
         let opened = false
-        void openClient(node.ports).then(() => {
+        void openEmbeddedClient(node.ports).then(() => {
           opened = true
         })
         await sim.runUntil(() => node.disk.ioCalls >= limit || opened)
@@ -120,7 +127,7 @@ describe('crash', () => {
       const random = sim.random('moment')
       const given: Buffer[] = []
       const acknowledged = new Map<string, number>()
-      const client = await sim.run(openClient(node.ports, TINY))
+      const client = await sim.run(openEmbeddedClient(node.ports, TINY))
       for (let i = 0; i < 150; i += 1) {
         const key = `key-${(i * 7) % 23}`
         const ms = 1_000 + i
@@ -133,7 +140,7 @@ describe('crash', () => {
       }
       end(node, random.chance(0.3) ? 'kill' : undefined)
       await sim.run(async () => {
-        const again = await openClient(node.ports, TINY)
+        const again = await openEmbeddedClient(node.ports, TINY)
         for (const [key, ms] of acknowledged) {
           const found = again.read(key)
           const right = given.filter((cell) => keyOf(cell) === key && cellMs(cell) >= ms)
@@ -170,14 +177,16 @@ describe('disk faults', () => {
     const { sim, node, run } = newRun(1)
     await run.runToEnd()
     const before = node.disk.ioCalls
-    await sim.run(async () => (await openClient(node.ports, TINY)).store.close())
+    await sim.run(async () => (await openEmbeddedClient(node.ports, TINY)).store.close())
     const calls = node.disk.ioCalls - before
     expect(calls).toBeGreaterThan(20)
     for (let call = 1; call <= calls; call += 1) {
       const disk = new HandleCount(node.ports.disk)
       node.disk.faults.failCall(node.disk.ioCalls + call, 'EIO')
       await sim.run(async () => {
-        const client = await openClient({ ...node.ports, disk }, TINY).catch(() => undefined)
+        const client = await openEmbeddedClient({ ...node.ports, disk }, TINY).catch(
+          () => undefined,
+        )
         await client?.store.close().catch(() => {})
         node.disk.faults.clear()
         await sim.sleep(100)
@@ -195,7 +204,7 @@ describe('disk faults', () => {
         const cells = ['a', 'b', 'c'].map((key) => makeCell({ key, ms: 1, value: 'value' }))
         await sim.run(async () => {
           const ports = { ...node.ports, disk: new ManifestFault(node.ports.disk) }
-          const client = await openClient(ports, { onFatal: (error) => fatal.push(error) })
+          const client = await openEmbeddedClient(ports, { onFatal: (error) => fatal.push(error) })
           for (const cell of cells) {
             await client.write(cell)
             if (work === 'compact') await client.store.flush()
@@ -207,7 +216,7 @@ describe('disk faults', () => {
         expect(fatal).toHaveLength(1)
         end(node, crash)
         await sim.run(async () => {
-          const client = await openClient(node.ports)
+          const client = await openEmbeddedClient(node.ports)
           for (const cell of cells) expect(client.read(cellKey(cell, 0))).toEqual(cell)
           await client.store.close()
         })
@@ -219,7 +228,7 @@ describe('disk faults', () => {
     const { sim, node } = simulate(1)
     await sim.run(async () => {
       const ports = { ...node.ports, disk: new ManifestFault(node.ports.disk) }
-      const client = await openClient(ports, { onFatal: () => {} })
+      const client = await openEmbeddedClient(ports, { onFatal: () => {} })
       const cells = Array.from({ length: 40 }, (_, i) => makeCell({ key: `key-${i}`, ms: 1 }))
       for (const cell of cells) await client.write(cell)
       await client.store.flush()
@@ -271,7 +280,7 @@ describe('disk faults', () => {
       const { sim, node } = simulate(seed)
       const cell = makeCell({ key: 'unlucky', ms: 5 })
       await sim.run(async () => {
-        const client = await openClient(node.ports, { onFatal: () => {} })
+        const client = await openEmbeddedClient(node.ports, { onFatal: () => {} })
         await client.write(makeCell({ key: 'first', ms: 1 }))
         node.disk.faults.syncFailProbability = 1
         await client.write(cell).catch(() => {})
@@ -282,7 +291,7 @@ describe('disk faults', () => {
       // The operating system returns the cell, but the disk has never stored it. A store may only
       // return it after writing it again.
       const found = await sim.run(async () => {
-        const client = await openClient(node.ports)
+        const client = await openEmbeddedClient(node.ports)
         const read = client.read('unlucky')
         await client.write(makeCell({ key: 'second', ms: 1 }))
         return read
@@ -290,7 +299,7 @@ describe('disk faults', () => {
       node.powerCut()
       node.restart()
       await sim.run(async () => {
-        const client = await openClient(node.ports)
+        const client = await openEmbeddedClient(node.ports)
         expect(client.read('unlucky')).toEqual(found)
         expect(client.read('first')).toBeDefined()
         expect(client.read('second')).toBeDefined()

@@ -26,6 +26,7 @@ import {
   type StorePorts,
   type WriteSink,
 } from '../src'
+import { openEmbedded } from '../src/open-store'
 
 export const PARTITIONS = 16
 
@@ -235,6 +236,14 @@ export async function openClient(
   options: TestOptions = {},
 ): Promise<TestClient> {
   return new TestClient(await openCellStore(storeOptions(options), ports))
+}
+
+/** Like `openClient`, but the store keeps watermarks, as that of `openStore` does. */
+export async function openEmbeddedClient(
+  ports: StorePorts,
+  options: TestOptions = {},
+): Promise<TestClient> {
+  return new TestClient(await openEmbedded(storeOptions(options), ports))
 }
 
 export function storeOptions(options: TestOptions = {}): StoreOptions {

@@ -4,6 +4,7 @@ import type { ChunkPool } from '../memtable/chunk-pool'
 import type { StoreSettings } from '../options'
 import type { RecoveryReport } from '../store'
 import type { BlockCache } from '../table/block-cache'
+import type { WatermarkFile } from '../watermark-file'
 import type { DiskSpaceMonitor } from './budgets/disk-space'
 import type { MemtableWithLog } from './memtable-with-log'
 import type { PartitionRule } from './partition-rule'
@@ -24,4 +25,6 @@ export interface EngineParts {
   readonly pool: ChunkPool
   readonly recovered: RecoveryReport
   readonly rule: PartitionRule
+  /** Absent in a node, which stores the watermarks itself. */
+  readonly watermarkFile: WatermarkFile | undefined
 }

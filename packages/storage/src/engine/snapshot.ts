@@ -5,12 +5,14 @@ import { lacksHardLinks, removeIfThere, syncDirectory } from '../file-operations
 import { encodeManifest, type ManifestState } from '../manifest/format'
 import { writeRecord } from '../record-file'
 import { segmentOf } from '../values/value-file-id'
+import { WATERMARK_FILE, type WatermarkFile } from '../watermark-file'
 import type { TableSet } from './versions/table-set'
 import type { Committer } from './write/committer'
 
 export interface SnapshotParts {
   readonly ports: { readonly disk: Disk }
   readonly tables: TableSet
+  readonly watermarkFile: WatermarkFile | undefined
 }
 
 const FOLDERS: readonly string[] = ['commit-log', 'tables']
@@ -21,11 +23,11 @@ const FOLDERS: readonly string[] = ['commit-log', 'tables']
  * 1. Between two write batches, seal the log's segments, so that they never change, and link them.
  * 2. Link all files that the manifest names, and sync the directories. There may be thousands of
  *    files, so writes resume before this step.
- * 3. Write the manifest last. After a crash before that, the directory does not open as a store, or
- *    is still empty.
+ * 3. Write the watermarks of step 1, and the manifest last. After a crash before that, the
+ *    directory does not open as a store, or is still empty.
  */
 export async function takeSnapshot(
-  { ports: { disk }, tables }: SnapshotParts,
+  { ports: { disk }, tables, watermarkFile }: SnapshotParts,
   committer: Committer,
   log: LogWriter,
   directory: string,
@@ -38,12 +40,13 @@ export async function takeSnapshot(
   // This waits for pending writes first, so that the snapshot has them.
   const sealed = committer.between(async () => {
     await log.seal()
+    const watermarks = watermarkFile?.encode()
     await new Promise<void>((resumeWrites, reject) => {
       // No edit of the manifest may run while the files are linked.
       written = tables.between(async (state) => {
         for (const path of log.sealedPaths(state.logFirst)) await target.link(path, 'commit-log')
         resumeWrites()
-        await target.finish(tables, state)
+        await target.finish(tables, state, watermarks)
       })
       written.catch(reject)
     })
@@ -69,7 +72,7 @@ async function checkEmpty(disk: Disk, directory: string): Promise<void> {
 
 /** The directory of a snapshot, and the files that this snapshot has made there. */
 class Target {
-  private readonly links: string[] = []
+  private readonly files: string[] = []
   private mayHaveManifest = false
 
   constructor(
@@ -88,10 +91,10 @@ class Target {
         'close the store and copy its directory instead'
       throw new CassioError('CASSIO_STORAGE', message, {}, { cause: error })
     }
-    this.links.push(link)
+    this.files.push(link)
   }
 
-  async finish(tables: TableSet, state: ManifestState): Promise<void> {
+  async finish(tables: TableSet, state: ManifestState, watermarks?: Buffer): Promise<void> {
     const { disk, directory } = this
     for (const { file } of state.valueFiles) {
       const folder = segmentOf(file) === undefined ? 'tables' : 'commit-log'
@@ -99,6 +102,11 @@ class Target {
     }
     for (const { info } of state.tables) await this.link(tables.pathOf(info.number), 'tables')
     for (const folder of FOLDERS) await syncDirectory(disk, `${directory}/${folder}`)
+    if (watermarks !== undefined) {
+      const path = `${directory}/${WATERMARK_FILE}`
+      this.files.push(path, `${path}.aside`)
+      await writeRecord(disk, path, watermarks)
+    }
     this.mayHaveManifest = true
     await writeRecord(disk, `${directory}/MANIFEST`, encodeManifest(state))
   }
@@ -112,6 +120,6 @@ class Target {
       await removeIfThere(disk, `${directory}/MANIFEST.aside`)
       await syncDirectory(disk, directory)
     }
-    for (const link of this.links) await removeIfThere(disk, link)
+    for (const path of this.files) await removeIfThere(disk, path)
   }
 }

@@ -10,7 +10,7 @@ import {
 import { decodeSegmentHeader, SEGMENT_HEADER_BYTES } from '../commit-log/format'
 import { groupDisjoint } from '../compaction/tiers'
 import { segmentName, tableName } from '../file-names'
-import { linkOrCopy, syncDirectory } from '../file-operations'
+import { linkOrCopy, removeIfThere, syncDirectory } from '../file-operations'
 import { JobOutput } from '../jobs/job-output'
 import { Drops } from '../manifest/drops'
 import { decodeManifest, encodeManifest, type ManifestState } from '../manifest/format'
@@ -22,6 +22,7 @@ import { type TableInfo, TableKind } from '../table/table-info'
 import type { TableWriter } from '../table/writer/table-writer'
 import { isReference, locationFault, locationOf } from '../values/reference'
 import { segmentOf, valueFilePath } from '../values/value-file-id'
+import { WATERMARK_FILE } from '../watermark-file'
 import { type FoundCell, scrapeSegment, scrapeTable } from './scrape'
 
 export interface SalvageOptions {
@@ -348,7 +349,11 @@ class Salvage {
       base.featureLevel ?? options.featureLevel,
       infos.some(({ format }) => format === 2) ? FeatureLevel.tableFormat2 : 0,
     )
-    if (options.isManifestLost) await this.keepUnlisted(ids)
+    if (options.isManifestLost) {
+      // The log begins anew, and the report names what is missing from the former one.
+      await removeIfThere(disk, `${options.directory}/${WATERMARK_FILE}`)
+      await this.keepUnlisted(ids)
+    }
     const state = {
       ...base,
       nextNumber: infos.reduce((next, { number }) => Math.max(next, number + 1), base.nextNumber),

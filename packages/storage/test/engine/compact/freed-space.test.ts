@@ -17,7 +17,9 @@ function withStore(options: TestOptions, run: (world: World) => Promise<void>): 
   return sim.run(async () => {
     const common = { directory: '/data', memtableBytes: 262_144, diskReserveBytes: 0 }
     const store = await openStore({ ...common, ...options }, node.ports)
-    const usedBytes = () => disk.paths().reduce((sum, path) => sum + disk.peek(path).length, 0)
+    // The file of watermarks is written in the background, and its size varies by some bytes.
+    const paths = () => disk.paths().filter((path) => !path.startsWith('/data/watermarks'))
+    const usedBytes = () => paths().reduce((sum, path) => sum + disk.peek(path).length, 0)
     const fill: World['fill'] = async (prefix, count, bytes, ttlMs) => {
       for (let i = 0; i < count; i += 1) {
         await store.set(`${i}${prefix}`, random.bytes(bytes), ttlMs ? { ttlMs } : {})
