@@ -198,7 +198,12 @@ export function App() {
               </>
             )}
             {view === 'cluster' && (
-              <ClusterView status={status} traffic={traffic} theme={theme.round} onKey={openKey} />
+              <ClusterView
+                status={status}
+                traffic={traffic}
+                theme={theme.version}
+                onKey={openKey}
+              />
             )}
             <ChosenKeyspace.Provider key={keyspace} value={keyspace}>
               {view === 'keys' && (
@@ -275,16 +280,16 @@ function shortcutsFor(
   return [...views, field, ...(mayWrite ? [create] : [])]
 }
 
-/** `round` counts theme changes. Charts repaint in the new colours whenever `round` rises. */
-function useTheme(): { readonly round: number; readonly renew: () => void } {
-  const [round, setRound] = useState(0)
-  const renew = () => setRound((last) => last + 1)
+/** `version` counts theme changes. Charts repaint in the new colours whenever `version` rises. */
+function useTheme(): { readonly version: number; readonly renew: () => void } {
+  const [version, setVersion] = useState(0)
+  const renew = () => setVersion((last) => last + 1)
   useEffect(() => {
     const system = matchMedia('(prefers-color-scheme: dark)')
     system.addEventListener('change', renew)
     return () => system.removeEventListener('change', renew)
   }, [])
-  return { round, renew }
+  return { version, renew }
 }
 
 /** The logo: the five bright stars of Cassiopeia. */

@@ -34,9 +34,9 @@ function runChains(
   const memberIndexes = draft.layout.members.map((_, member) => member)
   if (!memberIndexes.some(isSource)) return
   const holdings = holdingsOf(draft, costMax)
-  // Each round applies at least the last step of a chain, which shortens what remains of it. So the
+  // Each pass applies at least the last step of a chain, which shortens what remains of it. So the
   // loop ends before its limit, which only keeps a bug from looping forever.
-  for (let round = 0; round < draft.slots.length; round++) {
+  for (let pass = 0; pass < draft.slots.length; pass++) {
     const sources = memberIndexes.filter(isSource)
     sources.sort((a, b) => (draft.isFuller(a, b) ? -1 : 1))
     const chain = cheapestChain(draft, holdings, sources, isTarget, costMax)

@@ -2,7 +2,7 @@
 
 import { mix32 } from '@cassiopeia/protocol'
 import { fast1a64 } from 'fnv-plus'
-import { HIGH_WORD, KEY_LANES, normalise, SPREAD_A } from './vector'
+import { HIGH_WORD, KEY_AXES, normalise, SPREAD_A } from './vector'
 
 /** A local alias: in unbundled code, a call through another package's exports is slower. */
 const mix = mix32
@@ -30,15 +30,15 @@ export function nodeVectors(nodeId: string, weight: number): Float64Array[] {
   const vectors: Float64Array[] = []
   let draw = 0
   for (let i = 0; i < weight * VECTORS_PER_WEIGHT; i++) {
-    const vector = new Float64Array(KEY_LANES)
-    for (let lane = 0; lane < KEY_LANES; lane++) {
+    const vector = new Float64Array(KEY_AXES)
+    for (let axis = 0; axis < KEY_AXES; axis++) {
       let sum = 0
       for (let k = 0; k < DRAWS_PER_GAUSSIAN; k++) {
         const word = mix((seedHigh + Math.imul(draw, SPREAD_A)) | 0)
         sum += mix(word ^ seedLow) >>> 0
         draw += 1
       }
-      vector[lane] = sum / HIGH_WORD - DRAWS_PER_GAUSSIAN / 2
+      vector[axis] = sum / HIGH_WORD - DRAWS_PER_GAUSSIAN / 2
     }
     vectors.push(normalise(vector))
   }

@@ -15,17 +15,17 @@ import {
   partitionOfToken,
   tokenOfKey,
 } from '@cassiopeia/protocol'
-import { KEY_LANES, laneOrigin, laneStep, normalise } from './vector'
+import { axisOrigin, axisStep, KEY_AXES, normalise } from './vector'
 
 /** A local alias: in unbundled code, a call through another package's exports is slower. */
 const mix = mix32
 /** Keyspace keys and colocated keys (which name a partition) begin with this non-UTF-8 byte. */
 const RESERVED_BYTE = 0xff
 
-/** A key hashes to ten coordinates, or lanes. Each lane gives a bit of the partition's number. */
-export const PARTITION_BITS_MIN = KEY_LANES
-/** A lane can give a second bit, but no more. */
-export const PARTITION_BITS_MAX = 2 * KEY_LANES
+/** A key hashes to a point with ten axes. Each axis gives a bit of the partition's number. */
+export const PARTITION_BITS_MIN = KEY_AXES
+/** An axis can give a second bit, but no more. */
+export const PARTITION_BITS_MAX = 2 * KEY_AXES
 export const DEFAULT_PARTITION_BITS = 12
 
 /** @throws RangeError unless `partitionBits` is an integer from 10 to 20. */
@@ -43,31 +43,31 @@ export function checkPartitionBits(partitionBits: number): void {
 }
 
 /**
- * Returns the partition of a hashed key. The hash yields a point with ten lanes (`vector.ts`). A
+ * Returns the partition of a hashed key. The hash yields a point with ten axes (`vector.ts`). A
  * grid divides the space of these points, and each cell of the grid is one partition. Use {@link
  * partitionOfKey} if the key may be colocated, or in a keyspace.
  *
- * Bit `i` of the partition (0 to 9) is the sign bit of lane `i`. If there are more than ten bits,
- * bit `10 + i` is the second highest bit of lane `i`. So a finer grid refines a coarser grid: the
+ * Bit `i` of the partition (0 to 9) is the sign bit of axis `i`. If there are more than ten bits,
+ * bit `10 + i` is the second highest bit of axis `i`. So a finer grid refines a coarser grid: the
  * low bits are the same.
  *
- * This runs for each request. So it computes only the upper 32 bits of each lane, allocates
+ * This runs for each request. So it computes only the upper 32 bits of each axis, allocates
  * nothing, and does not check `partitionBits`, which the cluster map keeps between 10 and 20.
  * @param hash The result of {@link keyHash}.
  */
 export function partitionOf(hash: number, partitionBits: number): number {
-  const step = laneStep(hash)
-  const finerLanes = partitionBits - KEY_LANES
-  let word = laneOrigin(hash)
+  const step = axisStep(hash)
+  const finerAxes = partitionBits - KEY_AXES
+  let word = axisOrigin(hash)
   let partition = 0
-  let lane = 0
-  for (; lane < finerLanes; lane++) {
+  let axis = 0
+  for (; axis < finerAxes; axis++) {
     const high = mix(word)
-    partition |= ((high >>> 31) << lane) | (((high >>> 30) & 1) << (KEY_LANES + lane))
+    partition |= ((high >>> 31) << axis) | (((high >>> 30) & 1) << (KEY_AXES + axis))
     word = (word + step) | 0
   }
-  for (; lane < KEY_LANES; lane++) {
-    partition |= (mix(word) >>> 31) << lane
+  for (; axis < KEY_AXES; axis++) {
+    partition |= (mix(word) >>> 31) << axis
     word = (word + step) | 0
   }
   return partition
@@ -133,31 +133,31 @@ export function partitionsOfPrefix(
  */
 export function partitionOfVector(vector: Float64Array, partitionBits: number): number {
   let partition = 0
-  for (let lane = 0; lane < KEY_LANES; lane++) {
-    const coordinate = vector[lane]!
+  for (let axis = 0; axis < KEY_AXES; axis++) {
+    const coordinate = vector[axis]!
     const negative = coordinate < 0
-    if (negative) partition |= 1 << lane
-    // A lane with two bits has four cells, divided at −1/2, 0 and 1/2.
+    if (negative) partition |= 1 << axis
+    // An axis with two bits has four cells, divided at −1/2, 0 and 1/2.
     const upperHalf = negative ? coordinate >= -0.5 : coordinate >= 0.5
-    if (upperHalf && lane < partitionBits - KEY_LANES) partition |= 1 << (KEY_LANES + lane)
+    if (upperHalf && axis < partitionBits - KEY_AXES) partition |= 1 << (KEY_AXES + axis)
   }
   return partition
 }
 
 /**
  * The point that represents a partition, as a unit vector. Before normalisation, each coordinate is
- * twice that of the grid cell's centre: ±1 in a lane with one bit, ±0.5 or ±1.5 with two bits.
+ * twice that of the grid cell's centre: ±1 in an axis with one bit, ±0.5 or ±1.5 with two bits.
  */
 export function partitionVector(partition: number, partitionBits: number): Float64Array {
-  const vector = new Float64Array(KEY_LANES)
-  for (let lane = 0; lane < KEY_LANES; lane++) {
-    const negative = ((partition >>> lane) & 1) === 1
-    if (lane >= partitionBits - KEY_LANES) {
-      vector[lane] = negative ? -1 : 1
+  const vector = new Float64Array(KEY_AXES)
+  for (let axis = 0; axis < KEY_AXES; axis++) {
+    const negative = ((partition >>> axis) & 1) === 1
+    if (axis >= partitionBits - KEY_AXES) {
+      vector[axis] = negative ? -1 : 1
     } else {
-      const upperHalf = ((partition >>> (KEY_LANES + lane)) & 1) === 1
+      const upperHalf = ((partition >>> (KEY_AXES + axis)) & 1) === 1
       const lowest = negative ? -1.5 : 0.5
-      vector[lane] = upperHalf ? lowest + 1 : lowest
+      vector[axis] = upperHalf ? lowest + 1 : lowest
     }
   }
   return normalise(vector)

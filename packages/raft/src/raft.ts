@@ -234,7 +234,7 @@ export class Raft<Command, Data> {
   }
 
   /**
-   * Asks for votes. The first round is a pre-vote (`trial`), so that a candidate that cannot win
+   * Asks for votes. The first phase is a pre-vote (`trial`), so that a candidate that cannot win
    * does not disturb the others (thesis, §9.6).
    */
   private campaign(trial: boolean): void {

@@ -1,10 +1,10 @@
 /**
  * Tells a bad sector from other read errors. A disk answers EIO for all of them.
  *
- * 1. A read that fails is repeated page by page, with pauses. An error that passes goes unnoticed.
- * 2. After each round that fails, the data directory must sync and another file must be readable.
+ * 1. A read that fails is repeated page by page, with pauses. A brief error goes unnoticed.
+ * 2. After each pass that fails, the data directory must sync and another file must be readable.
  *    Otherwise the disk fails as a whole: the caller gets EIO, and no file counts as damaged.
- * 3. Pages that fail in all rounds are unreadable. The read returns filler in their place.
+ * 3. Pages that fail in all passes are unreadable. The read returns filler in their place.
  *
  * Every stored format has checksums, so its reader finds the filler and treats it like a flipped
  * bit. An error would not do: one read covers many blocks, and only a few of them are lost.
@@ -16,9 +16,9 @@ import { ForwardingDisk } from './forwarding-disk'
 const PAGE_BYTES = 4096
 /** Not zero, because zeros mark the end of a log. */
 const FILLER = 0xa5
-/** The pause before each round. There are few rounds: a disk may take seconds for a bad sector. */
+/** The pause before each pass. There are few passes: a disk may take seconds for a bad sector. */
 const PAUSES_MS: readonly number[] = [0, 100, 400, 1_500]
-/** A disk that fails reads at random is unlikely to pass this many in each round. */
+/** A disk that fails reads at random is unlikely to serve this many in each pass. */
 const CONTROL_READS = 16
 /** Bounds the memory for unreadable pages. A forgotten page is examined again. */
 const KNOWN_PAGES_MAX = 65_536

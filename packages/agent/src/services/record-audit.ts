@@ -13,7 +13,7 @@ import { type CassioError, writeJson } from '@cassiopeia/protocol'
  * same value, as by an import, takes the key out of the lease, and the key would outlive this
  * process.
  *
- * The audit runs in rounds. A process without mirrors reads all its keys in every round. Watching
+ * The audit runs in passes. A process without mirrors reads all its keys in every pass. Watching
  * each key would be quicker, but nodes limit the number of different watches. One watch of all
  * services would grow with the cluster.
  */
@@ -38,8 +38,8 @@ export interface AuditOptions {
   readonly onDamaged: (key: string, what: 'deleted' | 'overwritten' | undefined) => void
 }
 
-const ROUND_MS = 5_000
-/** The least time between rounds. It slows our rewrites if another program keeps writing a key. */
+const PASS_MS = 5_000
+/** The least time between passes. It slows our rewrites if another program keeps writing a key. */
 const PAUSE_MS = 250
 /** A mirror that is staler than this is cut off from its source, so it proves nothing. */
 const STALE_MS_MAX = 20_000
@@ -62,7 +62,7 @@ export class RecordAudit {
 
   async run(): Promise<void> {
     while (!this.isClosed) {
-      if (!this.isUrgent) await this.sleeper.sleep(ROUND_MS)
+      if (!this.isUrgent) await this.sleeper.sleep(PASS_MS)
       if (this.isClosed) return
       await sleep(this.ports.timers, PAUSE_MS)
       this.isUrgent = false
@@ -94,7 +94,7 @@ export class RecordAudit {
     return stamp !== undefined && copy.getEntry(key)?.stamp === stamp
   }
 
-  /** @throws the error of a cluster that does not answer, which ends the round. */
+  /** @throws the error of a cluster that does not answer, which ends the pass. */
   private async read(key: string, record: StoredRecord): Promise<void> {
     const { stored, onDamaged } = this.options
     const report: AuditOptions['onDamaged'] = (...damage) => {

@@ -4,7 +4,7 @@ import { CassioError, type MembersRequest, type NodeStatus } from '@cassiopeia/p
 import { nextStep, type ObservedCluster, type Site, type Step } from './next-step'
 import type { Scale, StatefulSet, StatefulSetEvent } from './stateful-set'
 
-const ROUND_MS = 2_000
+const PASS_MS = 2_000
 /** Failures cause a warning after this long. An election or a restart takes less time. */
 const FAILING_MS = 30_000
 /** The interval at which a lasting warning is repeated: Kubernetes drops events after an hour. */
@@ -28,7 +28,7 @@ export interface ScalerOptions {
   readonly newClient: () => ScalerClient
 }
 
-/** The cluster as one round of the scaler has observed it, and the client that was used. */
+/** The cluster as one pass of the scaler has observed it, and the client that was used. */
 interface Sighting {
   readonly client: ScalerClient
   readonly status: NodeStatus
@@ -40,8 +40,8 @@ interface Sighting {
  * - `next-step.ts` decides what to do next, partly by the rules of the nodes' autopilot.
  * - `stateful-set.ts` sends the requests to Kubernetes.
  *
- * Each round reads the number of pods and the cluster's members, and takes one step. A failed step
- * is not retried: the next round decides afresh. State is kept between rounds only to measure how
+ * Each pass reads the number of pods and the cluster's members, and takes one step. A failed step
+ * is not retried: the next pass decides afresh. State is kept between passes only to measure how
  * long the scaler has waited, and to avoid repeated reports.
  */
 export class Scaler {
@@ -60,27 +60,27 @@ export class Scaler {
   }
 
   /**
-   * Runs rounds until `close`.
+   * Runs passes until `close`.
    * @throws CassioError CASSIO_CONFIG if the pod has no service account.
    */
   async run(): Promise<void> {
     try {
       while (!this.closed) {
-        await this.round()
-        if (!this.closed) await this.rest.sleep(ROUND_MS)
+        await this.pass()
+        if (!this.closed) await this.rest.sleep(PASS_MS)
       }
     } finally {
       await this.dropClient()
     }
   }
 
-  /** Makes `run` resolve after the current round. */
+  /** Makes `run` resolve after the current pass. */
   close(): void {
     this.closed = true
     this.rest.wake()
   }
 
-  private async round(): Promise<void> {
+  private async pass(): Promise<void> {
     const { replicas, cores, site, set } = this.options
     let scale: Scale | undefined
     try {
@@ -179,7 +179,7 @@ export class Scaler {
       this.ports.logger.debug('a step has failed', { code, reason: message })
       return
     }
-    // Drop numbers, such as the free disk space, or each round's message would count as new.
+    // Drop numbers, such as the free disk space, or each pass's message would count as new.
     const subject = message.replaceAll(/\d/g, '')
     await this.report(scale, { type: 'Warning', reason: REASONS.blocked, message }, subject)
   }

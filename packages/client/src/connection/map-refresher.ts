@@ -17,8 +17,8 @@ import { ClusterView } from './cluster-view'
 const REFRESH_TIMEOUT_MS = 5_000
 /** A client that is in use polls for a newer map this often. */
 const POLL_EVERY_MS = 10_000
-/** The backoff begins at this round, so that the first pause before a retry is about 100 ms. */
-const FIRST_ROUND = 4
+/** The backoff begins at this step, so that the first pause before a retry is about 100 ms. */
+const FIRST_STEP = 4
 /** If a call fails this long after its deadline, this process was paused or blocked. */
 const LATE_MS = 250
 
@@ -55,8 +55,8 @@ export class MapRefresher {
   async fetchFirst(timeoutMs: number, signal: AbortSignal, isRepeat = false): Promise<void> {
     const deadlineMs = this.ports.clock.monotonicMs() + timeoutMs
     let transient: CassioError | undefined
-    for (let round = FIRST_ROUND; ; round += 1) {
-      const pauseMs = pauseLength(round, this.ports.random.unit())
+    for (let step = FIRST_STEP; ; step += 1) {
+      const pauseMs = pauseLength(step, this.ports.random.unit())
       try {
         await this.fetch(Math.max(1, deadlineMs - this.ports.clock.monotonicMs()), signal)
         if (!this.isClosed) this.schedulePoll()
@@ -135,7 +135,7 @@ export class MapRefresher {
 
   private refreshLater(): void {
     if (this.isClosed) return
-    const pauseMs = pauseLength(FIRST_ROUND, this.ports.random.unit())
+    const pauseMs = pauseLength(FIRST_STEP, this.ports.random.unit())
     this.retry = this.ports.timers.after(pauseMs, () => this.refresh())
   }
 

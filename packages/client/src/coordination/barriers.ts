@@ -9,7 +9,7 @@ const STRANDED_MAX = 1_000
 
 /**
  * The waits of one client at barriers. Callers join the barrier's queue (its line). The first
- * caller that sees them all begins the next round and removes their entries, which lets them pass.
+ * caller that sees them all begins the next cycle and removes their entries, which lets them pass.
  */
 export class Barriers {
   /** Failed waits that could not leave their line, with its key. A retry would count twice. */
@@ -17,19 +17,19 @@ export class Barriers {
 
   async wait(key: Key, member: LineMembership, parties: number): Promise<void> {
     const name = Buffer.from(encodeKey(key))
-    let joinedRound: number | undefined
-    // If the key has expired or was deleted, its round is 0 again, and the caller joins anew.
-    const hasPassed = ({ round = 0, entries }: LockLine, id: string) => {
-      // An entry that is still there belongs to the present round, whichever it has joined.
-      if (entries.some((each) => each.id === id)) joinedRound = round
-      return round > joinedRound!
+    let joinedCycle: number | undefined
+    // If the key has expired or was deleted, its cycle is 0 again, and the caller joins anew.
+    const hasPassed = ({ round: cycle = 0, entries }: LockLine, id: string) => {
+      // An entry that is still there belongs to the present cycle, whichever it has joined.
+      if (entries.some((each) => each.id === id)) joinedCycle = cycle
+      return cycle > joinedCycle!
     }
     const entrance: Entrance = {
       prepare: () => this.removeStranded(name),
-      own: ({ round = 0 }) => {
-        // The round may have counted a join that got no answer. Another join would count twice.
-        if (member.isJoinUnsure && round > joinedRound!) throw unsureError()
-        joinedRound = round
+      own: ({ round: cycle = 0 }) => {
+        // The cycle may have counted a join that got no answer. Another join would count twice.
+        if (member.isJoinUnsure && cycle > joinedCycle!) throw unsureError()
+        joinedCycle = cycle
         return { kind: 'shared', seats: 0 }
       },
       isAdmitted: hasPassed,
@@ -38,7 +38,7 @@ export class Barriers {
     try {
       await member.enter(entrance)
     } catch (error) {
-      // The round may have ended just before the entry could leave. The others have counted it.
+      // The cycle may have ended just before the entry could leave. The others have counted it.
       if (member.wasAdmitted(hasPassed)) {
         if ((error as CassioError).code === 'CASSIO_ABORTED') throw asUnknown(error)
         return
@@ -59,6 +59,6 @@ export class Barriers {
 }
 
 function unsureError(): CassioError {
-  const message = 'a round has ended while the arrival had no answer, and may have counted it'
+  const message = 'the barrier opened while the arrival had no answer, and may have counted it'
   return new EndOfWait('CASSIO_TIMEOUT', message, { applied: 'unknown', isFinal: true })
 }

@@ -1,5 +1,5 @@
 import { bindContext, type Timer } from '@cassiopeia/env'
-import { ANY_ROUND, type CassioError, formatDuration, updateLineEntry } from '@cassiopeia/protocol'
+import { ANY_CYCLE, type CassioError, formatDuration, updateLineEntry } from '@cassiopeia/protocol'
 import type { AtomicCalls } from '../atomic/atomic-calls'
 import { fenceOf } from '../atomic/conditions'
 import { checkCallback, checkNames } from '../call-options'
@@ -70,7 +70,7 @@ export interface LinePorts extends WaitPorts {
 
 /** The fields that a program chooses for its entry in a line, which is a lock's queue. */
 export type OwnFields = Pick<LockLineEntry, 'kind' | 'data' | 'seats'>
-/** The entry's fields, or at a barrier a function that is told the line whose round it joins. */
+/** The entry's fields, or at a barrier a function that is told the line whose cycle it joins. */
 type Own = OwnFields | ((line: LockLine) => OwnFields)
 
 /** How a member joins its line, and when it has waited enough. */
@@ -343,8 +343,8 @@ export class LineMembership implements Held, Holding {
           if (typeof own !== 'function') return line.edit(joining(own))
           await line.readIfUnsure()
           const now = line.latest ?? EMPTY
-          // The first refusal tells the round. After the second, rounds end faster than answers come.
-          const round = refusals < 2 || this.isJoinUnsure ? (now.round ?? 0) : ANY_ROUND
+          // The first refusal tells the cycle. After the second, cycles outpace the answers.
+          const round = refusals < 2 || this.isJoinUnsure ? (now.round ?? 0) : ANY_CYCLE
           const arrived = await line.edit({ arrive: joining(own(now)).join, round })
           if (arrived !== undefined) return arrived
         }

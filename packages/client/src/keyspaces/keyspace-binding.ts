@@ -30,7 +30,7 @@ export class KeyspaceBinding implements Binding {
   /** The id under which the request was last prepared. */
   id: number | undefined
   /** The number of the map fetch that the request must wait for; 0 if it has never had to wait. */
-  private round = 0
+  private awaitedFetch = 0
   /** The request as it was submitted, without the keyspace's prefix. */
   private readonly plain: Body
 
@@ -46,7 +46,7 @@ export class KeyspaceBinding implements Binding {
   }
 
   get isInDoubt(): boolean {
-    return this.maps.latestDone < this.round
+    return this.maps.latestDone < this.awaitedFetch
   }
 
   copyFor(body: Body): Binding {
@@ -57,7 +57,7 @@ export class KeyspaceBinding implements Binding {
     const requiredId = this.requiredId ?? (operation.mayBeApplied ? this.id : undefined)
     const found = view.keyspace(this.name)
     const isUsable = found !== undefined && found.id === (requiredId ?? found.id)
-    if (!isUsable && this.round === 0) this.doubt()
+    if (!isUsable && this.awaitedFetch === 0) this.doubt()
     if (this.isInDoubt) {
       this.maps.askLatest()
       return false
@@ -71,7 +71,7 @@ export class KeyspaceBinding implements Binding {
 
   /** Makes the request wait for a fetch of the latest map that begins after now. */
   doubt(): void {
-    this.round = this.maps.latestBegun + 1
+    this.awaitedFetch = this.maps.latestBegun + 1
   }
 
   private enter(operation: Operation, keyspace: Keyspace, partitionBits: number): void {

@@ -168,8 +168,8 @@ export class RetakingLease implements Lease {
   private async repair(): Promise<void> {
     if (this.isRepairing) return
     this.isRepairing = true
-    for (let round = 0; !this.isOver && !this.isWhole(); round += 1) {
-      await this.sleeper.sleep(this.pauseMs(round))
+    for (let retry = 0; !this.isOver && !this.isWhole(); retry += 1) {
+      await this.sleeper.sleep(this.pauseMs(retry))
       try {
         if (!this.isOver && this.signal.aborted)
           await this.owner.calls.run('other', () => this.retake())
@@ -196,10 +196,10 @@ export class RetakingLease implements Lease {
   }
 
   /** Jitter spreads out the programs that have lost their leases in the same outage. */
-  private pauseMs(round: number): number {
+  private pauseMs(retry: number): number {
     if (this.problem?.code === 'CASSIO_FORBIDDEN') return FORBIDDEN_PAUSE_MS
     const maxMs = Math.min(PAUSE_MAX_MS, this.session.ttlMs / 3)
-    return jitteredBackoffMs(round, PAUSE_MIN_MS, maxMs, this.owner.ports.random.unit())
+    return jitteredBackoffMs(retry, PAUSE_MIN_MS, maxMs, this.owner.ports.random.unit())
   }
 
   private async retake(): Promise<void> {

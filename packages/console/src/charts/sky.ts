@@ -63,12 +63,12 @@ export function nearest(vectors: readonly Vector[], to: Vector): Vector {
 
 function axes(dimensions: number): Vector[] {
   return Array.from({ length: dimensions }, (_, axis) =>
-    Array.from({ length: dimensions }, (_, lane) => (lane === axis ? 1 : 0)),
+    Array.from({ length: dimensions }, (_, at) => (at === axis ? 1 : 0)),
   )
 }
 
 function dot(one: Vector, other: Vector): number {
-  return one.reduce((sum, coordinate, lane) => sum + coordinate * other[lane]!, 0)
+  return one.reduce((sum, coordinate, at) => sum + coordinate * other[at]!, 0)
 }
 
 function normalise(vector: Vector): Vector {
@@ -79,5 +79,5 @@ function normalise(vector: Vector): Vector {
 /** Returns `vector` without its component along the unit vector `direction`. */
 function without(vector: Vector, direction: Vector): Vector {
   const share = dot(vector, direction)
-  return vector.map((coordinate, lane) => coordinate - share * direction[lane]!)
+  return vector.map((coordinate, at) => coordinate - share * direction[at]!)
 }

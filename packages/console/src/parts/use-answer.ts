@@ -19,7 +19,7 @@ export function useAnswer<Answer>(
   inputs: readonly unknown[],
 ): Answered<Answer> {
   const [state, setState] = useState<Omit<Answered<Answer>, 'again'>>({ isPending: true })
-  const [round, setRound] = useState(0)
+  const [reload, setReload] = useState(0)
   // `request` is a new function on each render, so the effect depends on `inputs` instead.
   useEffect(() => {
     if (request === undefined) {
@@ -39,7 +39,7 @@ export function useAnswer<Answer>(
       },
     )
     return () => aborter.abort()
-  }, [...inputs, round])
-  const again = useCallback(() => setRound((last) => last + 1), [])
+  }, [...inputs, reload])
+  const again = useCallback(() => setReload((last) => last + 1), [])
   return { ...state, again }
 }

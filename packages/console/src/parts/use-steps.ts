@@ -23,7 +23,7 @@ export function useSteps<State>(
   inputs: readonly unknown[],
 ): Steps<State> {
   const [run, setRun] = useState<Omit<Steps<State>, 'stop' | 'again'>>({ isRunning: true })
-  const [round, setRound] = useState(0)
+  const [reload, setReload] = useState(0)
   const aborter = useRef<AbortController>(undefined)
   useEffect(() => {
     setRun(({ state }) => ({ state, isRunning: steps !== undefined }))
@@ -51,8 +51,8 @@ export function useSteps<State>(
       isReplaced = true
       end.abort()
     }
-  }, [...inputs, round])
+  }, [...inputs, reload])
   const stop = useCallback(() => aborter.current?.abort(), [])
-  const again = useCallback(() => setRound((last) => last + 1), [])
+  const again = useCallback(() => setReload((last) => last + 1), [])
   return { ...run, stop, again }
 }

@@ -16,8 +16,8 @@ export function useWatch(
   inputs: readonly unknown[],
 ): void {
   const isLoggedIn = useContext(IsLoggedIn)
-  const [round, setRound] = useState(0)
-  const again = () => setRound((last) => last + 1)
+  const [reload, setReload] = useState(0)
+  const again = () => setReload((last) => last + 1)
   useEffect(() => {
     document.addEventListener('visibilitychange', again)
     return () => document.removeEventListener('visibilitychange', again)
@@ -27,5 +27,5 @@ export function useWatch(
     return start(({ status }) => {
       if (status === 0 || status === 429 || status >= 500) setTimeout(again, RETRY_MS)
     })
-  }, [...inputs, isLoggedIn, round])
+  }, [...inputs, isLoggedIn, reload])
 }

@@ -14,14 +14,14 @@ interface LeasesPage {
   readonly more: boolean
 }
 
-/** Lists the leases whose names the user may write. The list is reloaded when `round` changes. */
-export function Leases({ prefix, round }: { readonly prefix: string; readonly round: number }) {
+/** Lists the leases whose names the user may write. The list is reloaded when `reload` changes. */
+export function Leases({ prefix, reload }: { readonly prefix: string; readonly reload: number }) {
   const keyspace = useKeyspace()
   const [after, setAfter] = useState('')
   const query = `prefix=${encodeURIComponent(prefix)}&after=${encodeURIComponent(after)}`
   const { answer, problem } = useAnswer(
     (signal) => askJson<LeasesPage>(inKeyspace(keyspace, `/v1/leases?${query}`), { signal }),
-    [query, round],
+    [query, reload],
   )
   return (
     <section aria-labelledby="leases-title">

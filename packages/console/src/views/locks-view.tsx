@@ -25,10 +25,10 @@ interface LocksViewProps {
 
 export function LocksView({ permits, keyspaces, onKey }: LocksViewProps) {
   const [draft, setDraft] = useState('')
-  const [{ prefix, round }, setQuery] = useState({ prefix: '', round: 0 })
+  const [{ prefix, reload }, setQuery] = useState({ prefix: '', reload: 0 })
   const show = (event: Event) => {
     event.preventDefault()
-    setQuery({ prefix: draft, round: round + 1 })
+    setQuery({ prefix: draft, reload: reload + 1 })
   }
   return (
     <>
@@ -50,25 +50,25 @@ export function LocksView({ permits, keyspaces, onKey }: LocksViewProps) {
         </label>
         <button type="submit">Show</button>
       </form>
-      {permits.read.length > 0 && <Locks prefix={prefix} round={round} onKey={onKey} />}
-      {permits.write.length > 0 && <Leases key={prefix} prefix={prefix} round={round} />}
+      {permits.read.length > 0 && <Locks prefix={prefix} reload={reload} onKey={onKey} />}
+      {permits.write.length > 0 && <Leases key={prefix} prefix={prefix} reload={reload} />}
     </>
   )
 }
 
 interface LocksProps {
   readonly prefix: string
-  readonly round: number
+  readonly reload: number
   readonly onKey: (key: KeyName) => void
 }
 
 /** Lists the locks. Finding them takes a scan of all keys, so no timer refreshes the list. */
-function Locks({ prefix, round, onKey }: LocksProps) {
+function Locks({ prefix, reload, onKey }: LocksProps) {
   const keyspace = useKeyspace()
   const except = systemPrefixesBelow(keyspace, prefix).filter(
     (each) => each === KEY_KINDS.sql.prefix,
   )
-  const pages = useKeyPages({ keyspace, prefix, type: 'lock', except }, 'key', 'lock', [round])
+  const pages = useKeyPages({ keyspace, prefix, type: 'lock', except }, 'key', 'lock', [reload])
   return (
     <section aria-labelledby="locks-title" aria-busy={pages.isRunning}>
       <h2 id="locks-title">Locks</h2>

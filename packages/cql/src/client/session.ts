@@ -142,7 +142,7 @@ export class CqlSession {
       return [String(objectsOf(result)[0]?.schema_version)]
     }
     for (;;) {
-      // A silent node makes a round last for seconds, and the other answers are old by then.
+      // A silent node makes a poll last for seconds, and the other answers are old by then.
       const isLast = clock.monotonicMs() >= endMs
       const versions = await Promise.all(this.peers.map((peer) => versionOf(peer).catch(() => [])))
       if (new Set(versions.flat()).size <= 1) return true

@@ -8,7 +8,7 @@ import { decodeValue } from './value'
  */
 export interface LockLine {
   readonly entries: readonly LockLineEntry[]
-  /** Only for barriers: how many rounds are complete. */
+  /** Only for barriers: how many cycles are complete. */
   readonly round?: number
   /** Only in the result of `excerptFor`, which is never stored: its member's `turnsAhead`. */
   readonly turns?: number
@@ -122,8 +122,8 @@ export function overdueMs({ seen, ttlMs }: LockLineEntry): number {
   return seen![1] + ttlMs + CLOCKS_APART_MS
 }
 
-/** How long a barrier remembers its rounds while no caller waits at it. */
-const ROUND_KEPT_MS = 3_600_000
+/** How long a barrier counts its cycles while no caller waits at it. */
+const CYCLES_KEPT_MS = 3_600_000
 
 /**
  * Returns the key's time to live after a write. If no member writes again within that time, all of
@@ -131,7 +131,7 @@ const ROUND_KEPT_MS = 3_600_000
  */
 export function keptForMs({ entries }: LockLine): number {
   const ttlMs = entries.map((each) => each.ttlMs)
-  return Math.max(ROUND_KEPT_MS * Number(ttlMs.length === 0), ...ttlMs) + CLOCKS_APART_MS
+  return Math.max(CYCLES_KEPT_MS * Number(ttlMs.length === 0), ...ttlMs) + CLOCKS_APART_MS
 }
 
 /**
@@ -145,13 +145,13 @@ export type LineEdit =
   | { readonly leave: string }
   /** Asks a worker to leave. */
   | { readonly ask: string }
-  /** Joins a barrier, unless its round is another by now. */
+  /** Joins a barrier, unless `round` is no longer the number of its open cycle. */
   | { readonly arrive: LockLineEntry; readonly round: number }
-  /** Ends a barrier's round if this many parties have arrived. */
+  /** Ends a barrier's cycle if this many parties have arrived. */
   | { readonly pass: number }
 
-/** As the `round` of an arrival, it joins whichever round is open. */
-export const ANY_ROUND = -1
+/** As the `round` of an arrival, it joins whichever cycle is open. */
+export const ANY_CYCLE = -1
 
 /** Returns the new line: `line` itself if unchanged, undefined if the key can be deleted. */
 export function editLine(line: LockLine | undefined, edit: LineEdit): LockLine | undefined {
@@ -163,15 +163,15 @@ export function editLine(line: LockLine | undefined, edit: LineEdit): LockLine |
   if ('leave' in edit) return line && filterLine(line, ({ id }) => id !== edit.leave)
   if ('ask' in edit) return line && updateLineEntry(line, edit.ask, { isLeaving: true })
   if ('arrive' in edit) {
-    const isOpen = edit.round === ANY_ROUND || edit.round === (line?.round ?? 0)
+    const isOpen = edit.round === ANY_CYCLE || edit.round === (line?.round ?? 0)
     return isOpen ? editLine(line, { join: edit.arrive }) : line
   }
-  if ('pass' in edit) return line && endRound(line, edit.pass)
+  if ('pass' in edit) return line && endCycle(line, edit.pass)
   const own = line?.entries.find(({ id }) => id === edit.beat)
   return own === undefined ? line : updateLineEntry(line!, own.id, { beat: own.beat + 1 })
 }
 
-function endRound(line: LockLine, parties: number): LockLine {
+function endCycle(line: LockLine, parties: number): LockLine {
   // The entries of a lock on the same key do not count, and must stay.
   const { round = 0, entries } = line
   const passing = new Set(entries.filter(({ seats }) => seats === 0).slice(0, parties))

@@ -41,7 +41,7 @@ export class RereadKeys {
   private readonly counts = new Map<BlankKeys, number>()
   private total = 0
 
-  /** Call it before each round of reads. Closes watchers over the limit, maybe `watcher` too. */
+  /** Call it before each batch of reads. Closes watchers over the limit, maybe `watcher` too. */
   count(watcher: BlankKeys, keys: number): void {
     this.total += keys - (this.counts.get(watcher) ?? 0)
     this.counts.set(watcher, keys)

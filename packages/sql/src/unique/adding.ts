@@ -54,7 +54,7 @@ const OVERDUE_MS = SCHEMA_LEASE_MS + 1_500
 const POLL_MS = 250
 const CLAIMS_PER_COMMIT = 256
 /** A step that conflicts with other writes is tried up to this many times. */
-const ROUNDS_MAX = 20
+const ATTEMPTS_MAX = 20
 /** The time limit of each wait in steps 3 and 4. Those steps ignore the request's deadline. */
 const STEP_MS = 60_000
 
@@ -170,7 +170,7 @@ export class Addition {
       [...tables.stampsIn(table)].filter(([name, stamp]) => noted.get(name) !== stamp),
     )
     const names = changed.map(([name]) => name)
-    for (let round = 0; round < ROUNDS_MAX; round += 1) {
+    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
       const askedMs = owner.ports.clock.monotonicMs()
       const { commits, example, isDoubtful } = await whenCurrent(owner, ({ tables }) => ({
         commits: missingClaims(tables, table, names),
@@ -181,7 +181,7 @@ export class Addition {
       if (isDoubtful) continue
       if (example !== undefined) return `${example.join(' and ')} have the same unique value`
       if (commits.length === 0) return undefined
-      // After a conflict, the next round sees the write that has taken the claim.
+      // After a conflict, the next attempt sees the write that has taken the claim.
       for (const commit of commits) await owner.store.commit(commit, STEP_MS, this.access)
     }
     throw new CassioError('CASSIO_TIMEOUT', `other clients keep changing the rows of ${table}`)
@@ -194,7 +194,7 @@ export class Addition {
     const bytes = retreat && encodeSchema(retreat)
     const schema = bytes ? [{ key, value: { kind: ValueKind.text, bytes, expiryMs: 0 } }] : []
     const writes = [{ key: NOTE_KEY, value: null }, ...schema]
-    for (let round = 0; round < ROUNDS_MAX; round += 1) {
+    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
       const { stamp, value } = await store.read(key, STEP_MS)
       if (value?.bytes.equals(stored) !== true) break
       const reads = [{ key, stamp, isThere: true }]

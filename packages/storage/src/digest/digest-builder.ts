@@ -19,11 +19,11 @@ import { PAGE_LEAF_BYTES } from './digest-page'
  * the same numbers, so any change here needs a new version of the calls that compare digests.
  *
  * A digest has 256 leaves, and each leaf is the sum of the hashes of its cells. A hash or a sum
- * consists of two u32 halves, called lanes. The lanes are mixed separately and added modulo 2^32.
+ * consists of two u32 halves, which are mixed separately and added modulo 2^32.
  * Random differences go undetected with a probability of 2^-64. The hash is not cryptographic, so
  * deliberate collisions are possible.
  */
-/** The mixer of the second lane. A local alias for speed: it runs for each word of each cell. */
+/** The mixer of the second half. A local alias for speed: it runs for each word of each cell. */
 const mixB = mix32
 
 const HIGH_WORD = 0x1_0000_0000
@@ -97,7 +97,7 @@ export function rootOf(leaves: Uint8Array): Uint8Array {
 
 /** Computes the digests of partitions, one after the other. The same object is reused for each. */
 export class DigestBuilder {
-  /** The sums of all leaves. The two lanes of leaf `i` are at `2 * i` and `2 * i + 1`. */
+  /** The sums of all leaves. The two halves of leaf `i` are at `2 * i` and `2 * i + 1`. */
   private readonly sums = new Uint32Array(DIGEST_LEAVES * 2)
   /** One bit for each leaf that has a cell. A partial comparison fills few leaves. */
   private readonly used = new Int32Array(DIGEST_LEAVES / 32)
@@ -106,8 +106,8 @@ export class DigestBuilder {
   private dead = 0
   private above = 0
   private expiryMs = Number.POSITIVE_INFINITY
-  private laneA = 0
-  private laneB = 0
+  private halfA = 0
+  private halfB = 0
 
   constructor(
     private readonly cutoffMs: number,
@@ -143,9 +143,9 @@ export class DigestBuilder {
     this.digestOf(cell, at, hash, isDead)
     const leaf = digestLeafOf(hash)
     this.used[leaf >>> 5]! |= 1 << (leaf & 31)
-    const lane = leaf * 2
-    sums[lane] = sums[lane]! + this.laneA
-    sums[lane + 1] = sums[lane + 1]! + this.laneB
+    const half = leaf * 2
+    sums[half] = sums[half]! + this.halfA
+    sums[half + 1] = sums[half + 1]! + this.halfB
   }
 
   /** The digest of the cells that were added since `begin`. */
@@ -177,15 +177,15 @@ export class DigestBuilder {
   private encode(): Uint8Array {
     const leaves = new Uint8Array(DIGEST_LEAVES * DIGEST_BYTES)
     const view = new DataView(leaves.buffer)
-    for (let lane = 0; lane < DIGEST_LEAVES * 2; lane += 1) {
-      view.setUint32(lane * 4, this.sums[lane]!)
+    for (let half = 0; half < DIGEST_LEAVES * 2; half += 1) {
+      view.setUint32(half * 4, this.sums[half]!)
     }
     return leaves
   }
 
   private digestOf(cell: Buffer, at: number, hash: number, isDead: boolean): void {
-    this.laneA = SEED_A
-    this.laneB = SEED_B
+    this.halfA = SEED_A
+    this.halfB = SEED_B
     this.mix(hash)
     this.mix(hash / HIGH_WORD)
     const stampAt = at + CELL_STAMP_AT
@@ -204,13 +204,13 @@ export class DigestBuilder {
 
   /** @param word Only its lowest 32 integer bits are used. */
   private mix(word: number): void {
-    this.laneA = mixA(this.laneA ^ word)
-    this.laneB = mixB(this.laneB ^ word)
+    this.halfA = mixA(this.halfA ^ word)
+    this.halfB = mixB(this.halfB ^ word)
   }
 }
 
 /**
- * The mixer of the first lane: like `mix32`, a bijection on 32-bit words in which every input bit
+ * The mixer of the first half: like `mix32`, a bijection on 32-bit words in which every input bit
  * flips each output bit about half of the time.
  *
  * @see Wellons, "Prospecting for hash functions", 2018 (`lowbias32`).

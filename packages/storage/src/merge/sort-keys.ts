@@ -150,7 +150,7 @@ export class KeySorter {
   /**
    * Orders the keys in `order[from..to)`, whose windows are equal and end at byte `depth`. A key
    * that ends within the window was padded with zeros, so it is a prefix of the longer keys. Such
-   * keys come first, ordered by length. The other keys follow, as a group for the next round.
+   * keys come first, ordered by length. The other keys follow, as a group for the next pass.
    */
   private orderTies(order: Uint32Array, from: number, to: number, depth: number): void {
     if (to - from < 2) return

@@ -20,7 +20,8 @@ import { type FoundCell, scrapeTable } from './scrape'
  * the write of the manifest changes the store, so after a crash, call this again.
  *
  * The caller must hold the directory's lock. Errors are the disk's own.
- * @param disk Must return wrong bytes for an unreadable sector: see `RereadingDisk`.
+ * @param disk A `RereadingDisk`. With another disk, a bad sector ends the scrub with an error,
+ *   instead of showing up as a block with a wrong checksum.
  * @param beforeChange Called with the paths of the damaged tables, unless there are none.
  * @see Cassandra's `nodetool scrub`.
  */

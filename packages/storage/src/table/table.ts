@@ -31,8 +31,8 @@ export const Find = Object.freeze({
 })
 
 /**
- * The cache evicts in rounds (CLOCK). A *piece* of a table (a block, index or filter) survives at
- * most this many rounds without a hit, or one more in a delete table. A block gains a round with
+ * The cache evicts in passes (CLOCK). A *piece* of a table (a block, index or filter) survives at
+ * most this many passes without a hit, or one more in a delete table. A block gains a pass with
  * each hit, so blocks that were read once are evicted before frequently read blocks.
  */
 const CHANCES = 2

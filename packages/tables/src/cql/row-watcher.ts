@@ -72,7 +72,7 @@ export class RowWatcher<Row extends { readonly length: number }> {
   /** How many rows are read at a time. It stays low while rows are large. */
   private width = 1
   /** The size of the rows that these reads hold. Rows beyond one batch are dropped. */
-  private roundBytes = 0
+  private batchBytes = 0
   /** When the first read of an `unread` row has failed. */
   private failingSinceMs: number | undefined
   private isClosed = false
@@ -188,7 +188,7 @@ export class RowWatcher<Row extends { readonly length: number }> {
     for (let at = 0; at < waiting.length && time.refresh() < untilMs; ) {
       const some = waiting.slice(at, at + this.width)
       at += some.length
-      this.roundBytes = 0
+      this.batchBytes = 0
       const reads = await Promise.all(some.map(([, key]) => this.read(table, key, login)))
       this.width = Math.min(READS_MAX, Math.max(1, 2 * reads.filter(Boolean).length))
       for (const [i, change] of reads.entries()) {
@@ -225,9 +225,9 @@ export class RowWatcher<Row extends { readonly length: number }> {
     const convert: ValueForm<RowChange<Row> | undefined>['rowOf'] = (columns, row) => {
       const bytes = row.reduce((sum, value) => sum + (value?.length ?? 0), 0)
       if (bytes > ROW_BYTES_MAX) return ofPartition()
-      if (this.roundBytes >= BATCH_BYTES) return undefined
+      if (this.batchBytes >= BATCH_BYTES) return undefined
       const change = rowOf(columns, row)
-      this.roundBytes += change.row!.length
+      this.batchBytes += change.row!.length
       return change.row!.length > 3 * ROW_BYTES_MAX ? ofPartition() : change
     }
     try {

@@ -78,13 +78,13 @@ export class Builder {
   private async run(): Promise<void> {
     for (let isBusy = true; isBusy && !this.pacer.isClosed; ) {
       const { schema } = this
-      isBusy = (await this.round()) || schema !== this.schema
+      isBusy = (await this.pass()) || schema !== this.schema
     }
     this.running = undefined
   }
 
   /** Takes one step for each index that needs it. @returns whether any step has succeeded. */
-  private async round(): Promise<boolean> {
+  private async pass(): Promise<boolean> {
     const { catalogue } = this.parts
     await this.attempt('', () => this.findDamage())
     if (catalogue.isLost) return false

@@ -48,7 +48,7 @@ interface Choice {
 }
 
 /** The calls to the members of one `Choice`. */
-interface Round {
+interface FanOut {
   /** Never fails. The answers count only if no member has failed. */
   readonly answers: Promise<unknown[]>
   readonly pending: ReadonlySet<number>
@@ -82,15 +82,20 @@ export class IndexCalls {
       const { view } = node
       try {
         const choice = this.choose(table, tokens, level, failed)
-        const round = this.askAll(choice, table, request, execution.deadlineMs)
+        const fanOut = this.askAll(choice, table, request, execution.deadlineMs)
         const chooseAgain = () => {
           this.choices.clear()
           return this.choose(table, tokens, level, failed).members.map(({ seat }) => seat)
         }
-        const answers = await hedge.wait(view, round.answers, () => [...round.pending], chooseAgain)
-        if (answers === undefined || round.failed.size > 0) {
+        const answers = await hedge.wait(
+          view,
+          fanOut.answers,
+          () => [...fanOut.pending],
+          chooseAgain,
+        )
+        if (answers === undefined || fanOut.failed.size > 0) {
           this.choices.clear()
-          for (const [seat, error] of round.failed) failed.set(seat, error)
+          for (const [seat, error] of fanOut.failed) failed.set(seat, error)
           // Seats and replicas may have changed.
           if (view.map !== node.view.map) failed.clear()
           continue
@@ -151,7 +156,7 @@ export class IndexCalls {
     table: Table,
     request: IndexRequest,
     deadlineMs: number,
-  ): Round {
+  ): FanOut {
     const { node, calls } = this.parts
     const pending = new Set(members.map(({ seat }) => seat))
     const failed = new Map<number, unknown>()

@@ -59,7 +59,7 @@ export class SchemaLeader {
     isRecorded: boolean,
   ): Promise<{ decided: Decided; isCommitted: boolean }> {
     let witnesses: WitnessReport | undefined
-    for (let round = 0; round < DECISIONS_MAX; round += 1) {
+    for (let tries = 0; tries < DECISIONS_MAX; tries += 1) {
       let decision!: EditDecision
       const { epoch } = await propose((map) => {
         decision = decideEdit(map, edit, { ...attempt, isRepeat: isRecorded, witnesses })

@@ -68,7 +68,7 @@ const LEADER_WAIT_MS = 8_000
 const STALL_WAIT_MS = 8_000
 const POLL_INTERVAL_MS = 100
 /** In less time a distant member could not answer, and would be named as missing. */
-const LAST_ROUND_MS = 500
+const LAST_ATTEMPT_MS = 500
 
 export interface SchemaServiceParts extends MapParts {
   readonly node: NodeContext
@@ -306,7 +306,7 @@ export class SchemaService {
       const seats = view.everyone.filter((_, at) => !answers[at])
       const missing = seats.map((seat) => view.addressOf(seat))
       timeoutMs = Math.min(CONFIRM_MS, untilMs - time.refresh() - POLL_INTERVAL_MS)
-      if (missing.length === 0 || timeoutMs < LAST_ROUND_MS || node.isStopping) return missing
+      if (missing.length === 0 || timeoutMs < LAST_ATTEMPT_MS || node.isStopping) return missing
       const areConnected = seats.every((seat) => view.peers[seat]?.isUsable !== false)
       if (!areConnected && !areVotersSilent(view, missing)) return missing
       await sleep(timers, POLL_INTERVAL_MS)

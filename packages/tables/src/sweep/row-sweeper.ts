@@ -17,13 +17,13 @@ const PLAN_MS = 30_000
 const PLAN_STEP = 512
 /** The sweep is behind if a partition has waited this long, beyond two intervals of repair. */
 const BEHIND_MS = 3_600_000
-/** A long round counts as being behind only if it changes this share of the cells that it reads. */
+/** A long cycle counts as being behind only if it changes this share of the cells that it reads. */
 const BEHIND_SHARE = 0.2
 
 /**
  * Frees the space of deleted, overwritten and expired rows. The store cannot do that by itself,
  * because such rows are live cells to it. A node sweeps the partitions whose repair it leads, in
- * *rounds*: it lists the partitions that are due, and passes over each of them.
+ * *cycles*: it lists the partitions that are due, and passes over each of them.
  *
  * - `SweepRule` in the package `cql` says what may be removed, and why. Read it first.
  * - `SweepSchedule` decides which partitions are due, and which need a proof. `Piles` puts those
@@ -45,9 +45,9 @@ export class RowSweeper {
   private readonly schedules = new Map<number, SweepSchedule>()
   /** The keyspaces from this node's start, until they are searched for cells of dropped tables. */
   private unsearched: number[] | undefined
-  /** Keyspaces to reconsider after the present round, whose passes may have used the old schema. */
+  /** Keyspaces to reconsider after the present cycle, whose passes may have used the old schema. */
   private readonly changed = new Set<number>()
-  /** What the last round has seen when it began. */
+  /** What the last cycle has seen when it began. */
   private planned = { view: undefined as ClusterView | undefined, proofs: 0, atMs: 0 }
   /** Since when a partition has waited for a pass, as of the last plan. */
   private wantedMs = Number.POSITIVE_INFINITY
@@ -55,8 +55,8 @@ export class RowSweeper {
   private pileEvents = 0
   /** The number of proofs when the schedules last noted them. */
   private notedProofs = -1
-  private round: Promise<void> | undefined
-  /** Whether the round has partitions left. */
+  private cycle: Promise<void> | undefined
+  /** Whether the cycle has partitions left. */
   private isPassing = false
 
   constructor(private readonly parts: SweepParts) {
@@ -92,16 +92,16 @@ export class RowSweeper {
         if (this.stateOf(id) === 'served') schedule.noteProofs(this.parts.monotonicMs())
       }
     }
-    if (this.round !== undefined) return
+    if (this.cycle !== undefined) return
     const view = this.parts.view()
     const { planned } = this
     const isSame = view === planned.view && counters.partitionsProven === planned.proofs
     if (isSame && nowMs < planned.atMs + Math.min(PLAN_MS, settings.repairIntervalMs / 4)) return
     this.planned = { view, proofs: counters.partitionsProven, atMs: nowMs }
-    this.round = this.runRound()
+    this.cycle = this.runCycle()
       .catch((error: Error) => this.pacer.isClosed || onFailed(error))
       .then(() => {
-        this.round = undefined
+        this.cycle = undefined
         this.isPassing = false
       })
   }
@@ -121,7 +121,7 @@ export class RowSweeper {
     const { settings } = this.parts
     const { read, changed } = this.passes.tally
     const isSlow = this.isPassing && changed > 0 && changed >= read * BEHIND_SHARE
-    // A large store takes days for a round. That is no problem while the round finds little.
+    // A large store takes days for a cycle. That is no problem while the cycle finds little.
     const isCalm = this.isPassing && !isSlow && this.wantedMs >= this.planned.atMs - BEHIND_MS
     const wantedMs = isCalm ? Number.POSITIVE_INFINITY : this.wantedMs
     const waitedMs = nowMs - Math.min(wantedMs, this.dead.failingSinceMs)
@@ -137,10 +137,10 @@ export class RowSweeper {
 
   async close(): Promise<void> {
     this.pacer.close()
-    await Promise.all([this.round, this.dead.close()])
+    await Promise.all([this.cycle, this.dead.close()])
   }
 
-  private async runRound(): Promise<void> {
+  private async runCycle(): Promise<void> {
     const { passes, pacer } = this
     await this.searchKeyspaces()
     const due = await this.plan()
@@ -154,7 +154,7 @@ export class RowSweeper {
       if (this.isDue(each)) await passes.pass(each)
     }
     await passes.flush()
-    // This updates `wantedMs`. What has become due meanwhile is left to the next round.
+    // This updates `wantedMs`. What has become due meanwhile is left to the next cycle.
     await this.plan()
   }
 

@@ -8,7 +8,7 @@ import { differenceOf, type Goal, Suspects } from './settle-records'
 import type { TableJob } from './table-job'
 import type { Page, TableSide, TokenRange } from './table-side'
 
-/** Suspects are settled together, because each round has a pause. Only their keys are kept. */
+/** Suspects are settled together, because each pass has a pause. Only their keys are kept. */
 const SUSPECTS_MAX = 5_000
 
 export interface CompareEvents {

@@ -1,13 +1,13 @@
 /**
  * Decides about records that a scan has found to differ, while programs may be writing to both
- * sides. Each round reads a record on both sides again, and rounds are separated by growing pauses.
+ * sides. Each pass reads a record on both sides again, and passes are separated by growing pauses.
  *
  *     equal ─▶ done
- *     differs, and has changed since the last round ─▶ next round
+ *     differs, and has changed since the last pass ─▶ next pass
  *     differs, and has stayed the same for `QUIET_MS` ─▶ reported
  *
  * A goal other than 'verify' mends the record instead of reporting it. A mend can race with a
- * program's write, so a further round always checks it. 'repair' writes once what `safe-repair.ts`
+ * program's write, so a further pass always checks it. 'repair' writes once what `safe-repair.ts`
  * allows, and reports a record that still differs. 'import' and 'overwrite' mend again if need be:
  *
  * - The first mend of a quiet record keeps the source's timestamps where it can: it writes a value
@@ -18,7 +18,7 @@
  *   later write of a program still wins.
  * - If that does not help, a delete or a marker with a later timestamp is in the way, which CQL
  *   does not show. Only 'overwrite' then writes with the time since which the record is quiet.
- * - A counter is raised by the difference. That write is never repeated: the next round finds out
+ * - A counter is raised by the difference. That write is never repeated: the next pass finds out
  *   whether it has taken effect, by a SERIAL read, which settles a write that has timed out.
  */
 import { type Column, CqlLevel, excerpt, hasElements, loadClient, toLiteral } from '@cassiopeia/cql'
@@ -45,7 +45,7 @@ import { isRefusal, type RowFinding, type TableJob } from './table-job'
  */
 export type Goal = 'import' | 'verify' | 'repair' | 'overwrite'
 
-/** The pause before each round. Together they outlast the loss of a node. */
+/** The pause before each pass. Together they outlast the loss of a node. */
 const PAUSES_MS = [0, 250, 750, 1_000, 1_000, 2_000, 2_000, 4_000, 4_000, 8_000]
 /** A program's write is taken to reach both sides within this time. */
 const QUIET_MS = 2_000
@@ -114,12 +114,12 @@ export class Suspects {
   /** Returns when each record is equal or reported, or when the job is stopped. */
   async settle(): Promise<void> {
     const { ports, requests, signal } = this.job
-    for (const [round, pauseMs] of PAUSES_MS.entries()) {
+    for (const [pass, pauseMs] of PAUSES_MS.entries()) {
       if (this.all.length === 0 || signal.aborted) return
       if (pauseMs > 0) await sleep(ports.timers, pauseMs)
       const open: Suspect[] = []
       const examine = async (suspect: Suspect) => {
-        if (!(await requests.run(() => this.examine(suspect, round)))) open.push(suspect)
+        if (!(await requests.run(() => this.examine(suspect, pass)))) open.push(suspect)
       }
       const errors = await forEachLimited(
         this.all.values(),
@@ -132,8 +132,8 @@ export class Suspects {
     }
   }
 
-  /** @returns whether the record needs no further round. */
-  private async examine(suspect: Suspect, round: number): Promise<boolean> {
+  /** @returns whether the record needs no further pass. */
+  private async examine(suspect: Suspect, pass: number): Promise<boolean> {
     const { job, goal } = this
     const { key } = suspect
     const mendsCounters = job.table.hasCounters && (goal === 'import' || goal === 'overwrite')
@@ -154,9 +154,9 @@ export class Suspects {
     if (versions !== suspect.versions) Object.assign(suspect, { versions, sinceMs: nowMs })
     const quietMs = nowMs - suspect.sinceMs
     const isQuiet = quietMs >= QUIET_MS && !this.expiresSoon(pair)
-    const isLast = round === PAUSES_MS.length - 1
+    const isLast = pass === PAUSES_MS.length - 1
     // A list that is appended to all the time is never quiet, but must lose its duplicates.
-    const isBusy = round > (quietMs === 0 ? 1 : 3)
+    const isBusy = pass > (quietMs === 0 ? 1 : 3)
     const isDue = isQuiet || (goal === 'import' && (mendsCounters || isBusy))
     if (!isDue && !isLast) return false
     const writes = isLast ? [] : this.writesFor(suspect, pair, columns, quietMs)

@@ -69,9 +69,9 @@ export class RedisVerify {
       await this.compareAll(this.listed())
       if (extra) await this.compareAll(this.others())
       for (
-        let round = 1;
-        round < COMPARISONS && this.differences.size > 0 && !signal.aborted;
-        round += 1
+        let pass = 1;
+        pass < COMPARISONS && this.differences.size > 0 && !signal.aborted;
+        pass += 1
       ) {
         await sleep(COMPARE_AGAIN_MS, undefined, { signal }).catch(() => {})
         await this.compareAll([[...this.differences.keys()].map((id) => Buffer.from(id, 'latin1'))])

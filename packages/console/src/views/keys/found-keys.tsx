@@ -11,7 +11,7 @@ interface FoundKeysProps {
   readonly layout: Layout
   readonly permits: Permits
   /** The keys are read again when this changes. */
-  readonly round: number
+  readonly reload: number
   readonly selected: KeyName | undefined
   readonly onSelect: (key: KeyName) => void
   readonly onFolder: (prefix: KeyName) => void
@@ -19,9 +19,9 @@ interface FoundKeysProps {
 
 /** Lists the keys and folders that match a filter, with links to the keys of SQL and services. */
 export function FoundKeys(props: FoundKeysProps) {
-  const { filter, layout, permits, round, selected, onSelect, onFolder } = props
+  const { filter, layout, permits, reload, selected, onSelect, onFolder } = props
   const { keyspace, prefix, type, except } = filter
-  const pages = useKeyPages(filter, layout, 'key', [permits, round])
+  const pages = useKeyPages(filter, layout, 'key', [permits, reload])
   const findUsed = async (signal: AbortSignal) => {
     const readable = except.filter((each) => overlaps(permits.read, each))
     const found = await Promise.all(readable.map((each) => sampleKeys(keyspace, 1, signal, each)))

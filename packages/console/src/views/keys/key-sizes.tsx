@@ -14,16 +14,16 @@ const ROWS_SHOWN = 50
 interface KeySizesProps {
   readonly filter: KeyFilter
   /** A counter of reloads. The keys are measured again whenever it changes. */
-  readonly round: number
+  readonly reload: number
   readonly onSelect: (key: KeyName) => void
   readonly onFolder: (prefix: KeyName) => void
 }
 
 /** The largest folders and keys under a prefix. System keys are included: they take space too. */
-export function KeySizes({ filter, round, onSelect, onFolder }: KeySizesProps) {
+export function KeySizes({ filter, reload, onSelect, onFolder }: KeySizesProps) {
   const { state, problem, isRunning, stop } = useSteps(
     (signal) => measure({ ...filter, except: [] }, SEPARATORS, signal),
-    [JSON.stringify(filter), round],
+    [JSON.stringify(filter), reload],
   )
   const { keys, bytes, rows, progress, isComplete, isRough } = state ?? EMPTY_USAGE
   const shown = rows.slice(0, ROWS_SHOWN)

@@ -138,13 +138,13 @@ export function KeysView({ permits, keyspaces, selection, onSelect, onPlacement 
           {mayRead &&
             (layout === 'sizes' ? (
               // Measuring reads all keys, so a change of one key does not restart it.
-              <KeySizes {...shared} round={reloads} />
+              <KeySizes {...shared} reload={reloads} />
             ) : (
               <FoundKeys
                 {...shared}
                 layout={layout}
                 permits={permits}
-                round={reloads + changes}
+                reload={reloads + changes}
                 selected={typeof selection === 'object' ? selection.key : undefined}
               />
             ))}

@@ -155,8 +155,8 @@ export class IndexedReader implements TableReader {
       this.trialReads = Math.max(this.trialReads, 2 * this.allReads)
     }
     this.leftMax = Infinity
-    for (let round = 0; this.queue.length > 0 || this.frontier < to; round += 1) {
-      if (round > 1) execution.onProgress?.()
+    for (let pass = 0; this.queue.length > 0 || this.frontier < to; pass += 1) {
+      if (pass > 1) execution.onProgress?.()
       if (this.reads >= TURN_READS) {
         this.reads = 0
         await execution.pause?.()
@@ -190,7 +190,7 @@ export class IndexedReader implements TableReader {
         continue
       }
       // Only a read yields a cursor, at which a late page can end.
-      if (round > 1 && execution.isLate?.()) this.rowsToScan ||= 1
+      if (pass > 1 && execution.isLate?.()) this.rowsToScan ||= 1
       if (this.rowsToScan > 0 && this.queue.length === 0) {
         const rowsMax = Math.min(read.rowsMax, this.rowsToScan, this.scanRowsMax)
         this.scanRowsMax = Infinity

@@ -21,7 +21,7 @@ import { Waves } from './waves'
 const COUNT_MAX = 4_096
 /** After this many candidates, the scores that postings cannot tell apart count as equal. */
 const TIES_FROM = 256
-/** The ordinary read of a partition advances by this many rows for each candidate of a round. */
+/** The ordinary read of a partition advances by this many rows for each candidate of a pass. */
 const ROWS_PER_CANDIDATE = 4
 const PAGE_ROWS = 1_024
 

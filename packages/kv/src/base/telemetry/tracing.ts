@@ -14,8 +14,8 @@ import type { ReadSink, WriteSink } from '@cassiopeia/storage'
  *   through all layers and waits. The buffer *carries* the span: see `Span.carry` and
  *   `Tracing.spanOf`. A copy of the key carries nothing, so the worst outcome is a missing span.
  *
- * Rejected: `AsyncLocalStorage`. It slows every promise of the process. And when one round of
- * messages serves many requests, it would attribute the round only to the request that began it.
+ * Rejected: `AsyncLocalStorage`. It slows every promise of the process. And when one batch of
+ * messages serves many requests, it would attribute the batch only to the request that began it.
  */
 
 /** Must never contain a key, a value, or the message of an error, which may quote them. */

@@ -90,9 +90,9 @@ export class OutputBudget {
     if (this.bytes + more > max && !isExempt) return false
     if (isSendable && share === this.exempt) this.exempt = undefined
     // The lease is rounded up, because many small answers may follow before the next flush.
-    const roundBytes = Math.ceil(neededBytes / STEP_BYTES) * STEP_BYTES
-    const hasMore = this.bytes + roundBytes - share.lease <= max
-    this.lease(share, hasMore ? roundBytes : neededBytes)
+    const roundedBytes = Math.ceil(neededBytes / STEP_BYTES) * STEP_BYTES
+    const hasMore = this.bytes + roundedBytes - share.lease <= max
+    this.lease(share, hasMore ? roundedBytes : neededBytes)
     return true
   }
 

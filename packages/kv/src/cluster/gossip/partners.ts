@@ -9,7 +9,7 @@ const RING_BASE = 2
  *
  * - the members that share a partition with the node. With 4,096 partitions and three replicas
  *   these are at most about 100, and fewer in larger clusters;
- * - the members at the distances 1, 2, 4 and so on, both ways round the ring of seats. So
+ * - the members at the distances 1, 2, 4 and so on, both ways around the ring of seats. So
  *   heartbeats reach all nodes in few hops, even nodes that share no partition with any other.
  *
  * Pure.

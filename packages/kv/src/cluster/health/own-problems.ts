@@ -16,7 +16,10 @@ export interface OwnState {
   readonly wasStarved?: boolean
 }
 
-/** A sync is slow from this on. Healthy disks take some milliseconds, rarely a few hundred. */
+/**
+ * The node reports a slow disk when a sync lasts at least this long. Healthy disks take some
+ * milliseconds, rarely a few hundred.
+ */
 const SLOW_SYNC_MS = 1_000
 
 /** Failures of compaction are reported once they have reached both this number and this time. */

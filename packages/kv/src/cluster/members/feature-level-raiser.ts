@@ -54,7 +54,7 @@ export interface LevelRaiserParts {
  * leader and on each member.
  *
  * Some levels reserve key prefixes for internal use. Before such a level is stored, all members
- * check that they hold no keys with these prefixes. The check is a separate round, because a member
+ * check that they hold no keys with these prefixes. The check is a separate step, because a member
  * that has stored the level cannot go back to a release that can read those keys.
  */
 export class LevelRaiser implements LevelPeer {

@@ -3,8 +3,8 @@
  *
  * 1. `editKeyspacesOnce` checks the edit against the leader's map.
  * 2. If it uses a freed name or number (`name-reuse.ts`), the members are asked, and step 1 repeats.
- * 3. A change is proposed through Raft. So is any other outcome of a resent edit, because its first
- *    attempt may still arrive (`access/edit-once.ts`).
+ * 3. A change is proposed through Raft. If the edit was resent, Raft also records a refusal or an
+ *    outcome without a change, so that a late first attempt is not applied (`access/edit-once.ts`).
  */
 import type { ClusterMap, FreedName } from '@cassiopeia/protocol'
 import { reusedNames } from '../topology/freed-names'

@@ -30,7 +30,7 @@ import { CHANGING_FORMAT } from './map-format'
 import { Seeds } from './seeds'
 
 const CALL_TIMEOUT_MS = 15_000
-/** The pause between two rounds of calls. */
+/** The pause before the calls are repeated. */
 const PAUSE_MS = 1_000
 /** A joining node asks its seeds (option `join`), and up to this many members that dialled it. */
 const CALLERS_MAX = 8

@@ -40,8 +40,9 @@ export class CellCopier {
   constructor(private readonly context: RepairContext) {}
 
   /**
-   * Copies the newest cells of keys from one replica to others, and the cells that keep their CQL
-   * statements whole. Proven cells are left out.
+   * Copies the newest cells of keys from one replica to others. If a CQL statement wrote such a
+   * cell, its other cells are copied too, so that no replica gets only a part of the statement.
+   * Proven cells are left out.
    */
   async transfer(
     work: Work,
@@ -83,7 +84,10 @@ export class CellCopier {
     }
   }
 
-  /** Streams a large tail to each target. It crosses the link to another datacenter only once. */
+  /**
+   * Copies the recent cells of a CQL partition when they are too large for one message. A target
+   * gets them from a replica in its own datacenter if one has them, so they cross the link once.
+   */
   private async stream(
     { partition }: Work,
     from: Participant,

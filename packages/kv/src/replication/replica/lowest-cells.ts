@@ -2,9 +2,9 @@ import { CellPacker, cellKey, compareKeyOf, invariant } from '@cassiopeia/protoc
 import { compareCellKeys } from '@cassiopeia/storage'
 
 /**
- * While the partitions arrive, `LowestCells` keeps only as large a share of the wanted cells as it
- * has seen of the partitions. These two constants add a margin to that share, because the first few
- * partitions are a poor sample of the others.
+ * The number of cells that `LowestCells` keeps grows with the partitions that it has read: halfway
+ * through, it is half of `limit`. These two constants add a margin to that number, because the
+ * first few partitions are a poor sample of the others.
  */
 const SLACK_CELLS = 64
 const SLACK_FACTOR = 1.25

@@ -3,7 +3,7 @@ import { invariant } from '@cassiopeia/protocol'
 /** The most jobs that may be queued or running. At this limit the sweeper's search pauses. */
 export const JOBS_MAX = 16_384
 /** How many jobs run at a time. Even a small job spends time waiting for several disk syncs. */
-const LANES = 8
+const RUNNING_MAX = 8
 /** A job that has failed this often is dropped. The sweeper's next search finds it again. */
 const FAILURES_MAX = 3
 
@@ -74,7 +74,7 @@ export class SweepJobs {
 
   private start(): void {
     for (const [name, job] of this.ready) {
-      if (this.running >= LANES || this.closed) return
+      if (this.running >= RUNNING_MAX || this.closed) return
       this.ready.delete(name)
       void this.run(name, job)
     }

@@ -739,7 +739,7 @@ export class KeyService {
     let why = `the key was written ${RACE_ATTEMPTS_MAX} times while it was to be changed`
     // Becomes 'unknown' once a write of this loop is overwritten, as others may have seen it.
     let applied: CassioError['applied'] = 'none'
-    for (let round = 0; round < RACE_ATTEMPTS_MAX; round += 1) {
+    for (let attempt = 0; attempt < RACE_ATTEMPTS_MAX; attempt += 1) {
       // Read the clock before the value. Then every write that the read misses gets a later stamp,
       // however long this node is delayed.
       const agreedMs = stamper.reading.stampTimeMs - settings.repairLagMs / 2

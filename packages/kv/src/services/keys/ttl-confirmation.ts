@@ -171,10 +171,10 @@ export class TtlConfirmation {
   }
 
   private async renew(id: number, waiters: readonly Waiter[]): Promise<void> {
-    for (let round = 0; waiters.length > 0; round += 1) {
+    for (let turn = 0; waiters.length > 0; turn += 1) {
       const { view } = this
       const rows = this.rowsOf(id).filter((row) => this.isLive(row))
-      for (const seat of rows[round % rows.length]?.targets ?? []) {
+      for (const seat of rows[turn % rows.length]?.targets ?? []) {
         if (seat !== view.ownIndex && view.isLive(seat)) void this.ask(view.peers[seat]!)
       }
       if (rows.length > 0) await sleep(this.ports.timers, POLL_MS)

@@ -156,7 +156,7 @@ export class KeyspaceSizes {
     const untilMs = clock.monotonicMs() + LIST_MS
     // Repeated listings must not keep a node busy. If much rest is still due, return the old sizes.
     if (this.restUntilMs > untilMs + LIST_MS * REST_FACTOR) return this.sharesOf(ids)
-    for (let due = ids, rounds = 0; due.length > 0 && rounds < REST_FACTOR; rounds += 1) {
+    for (let due = ids, passes = 0; due.length > 0 && passes < REST_FACTOR; passes += 1) {
       while (this.working !== undefined) await this.working
       await this.work(due)
       if (clock.monotonicMs() > untilMs) break

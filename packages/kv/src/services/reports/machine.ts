@@ -71,7 +71,7 @@ export class Machine {
 
   /**
    * Why one of the lanes is not ready; undefined if all are. Everyone may ask, so concurrent
-   * callers share one round of calls.
+   * callers share one set of calls.
    */
   unreadiness(level?: ConsistencyLevel): Promise<string | undefined> {
     const probe =

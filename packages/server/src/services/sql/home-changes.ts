@@ -29,9 +29,9 @@ export class HomeChanges {
   private cursor: ScanCursor | undefined
   /** The changes that were taken from the watcher, and not passed on yet. */
   private taken: Buffer[] = []
-  /** Resolves when all rounds so far have ended. A round is one catch-up with the home. */
+  /** Resolves when all passes so far have ended. A pass is one catch-up with the home. */
   private ended: Promise<void> = Promise.resolve()
-  /** The round that has not begun yet. */
+  /** The pass that has not begun yet. */
   private next: Promise<void> | undefined
   private isClosed = false
 
@@ -43,14 +43,14 @@ export class HomeChanges {
 
   /**
    * Resolves when `onCells` has received every write that is acknowledged by now, or a later
-   * version of its key. Calls that come during a round share the next round.
+   * version of its key. Calls that come during a pass share the next pass.
    * @throws CassioError; the errors of `onCells`.
    */
   catchUp(): Promise<void> {
     if (this.next !== undefined) return this.next
     this.next = this.ended.then(() => {
       this.next = undefined
-      return this.round()
+      return this.pass()
     })
     this.ended = this.next.catch(() => {})
     return this.next
@@ -69,7 +69,7 @@ export class HomeChanges {
     this.watcher?.close()
   }
 
-  private async round(): Promise<void> {
+  private async pass(): Promise<void> {
     const { watches, transport } = this.node
     const watcher = await this.openWatcher()
     const beganMs = transport.time.refresh()
@@ -112,7 +112,7 @@ export class HomeChanges {
     const deadlineMs = node.transport.time.refresh() + PAGE_MS
     const page = await node.scan(params, deadlineMs, node.access.own)
     await this.passOn(unpackCells(page.cells))
-    invariant(this.cursor === cursor, 'one round runs at a time')
+    invariant(this.cursor === cursor, 'one pass runs at a time')
     this.cursor = page.next
   }
 

@@ -81,7 +81,7 @@ export class ValueFiles {
   }
 }
 
-/** A cached value survives one eviction round per hit, up to this many rounds. */
+/** A cached value survives one eviction pass per hit, up to this many passes. */
 const CHANCES = 2
 /** Smaller values are not `lendable`. Copying them is quick, and the cache may move them. */
 const LENT_BYTES_MIN = 64 * 1024

@@ -155,7 +155,7 @@ class SignCoder implements Coder {
       rotated[at] = (point[at]! - weight * centre[at]!) * flips[at]!
     }
     rotated.fill(0, point.length)
-    for (let stride = length >> 1, round = 1; round < MIXED; stride >>= 1, round *= 2) {
+    for (let stride = length >> 1, mixed = 1; mixed < MIXED; stride >>= 1, mixed *= 2) {
       for (let end = stride; end < length; end += 2 * stride) {
         for (let at = end - stride; at < end; at++) {
           const first = rotated[at]!
