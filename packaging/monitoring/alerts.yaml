@@ -53,7 +53,7 @@ groups:
         annotations:
           summary: '{{ $labels.datacenter }} does not answer {{ $value }} of the other nodes'
           description: >-
-            The link is cut, or its nodes are down. LOCAL levels go on elsewhere, and QUORUM on the side of the home.
+            The link is cut, or its nodes are down. LOCAL_ONE goes on elsewhere, and QUORUM on the side with most of the homes' replicas.
             If it is lost for good, make sure that its nodes have stopped; cassio status then has the command.
 
       - alert: CassiopeiaDatacenterWithoutQuorum
