@@ -1,8 +1,10 @@
 import { CassioClient } from '@cassiopeia/client'
 import type { SimulatedCluster, SimulatedClusterOptions } from '@cassiopeia/server'
+import { deepOnly } from '../../../../../test/tiers'
 import { withCluster } from '../../node/support'
 
 const LIMIT_MS = 600_000
+const ALL_LEVELS = ['QUORUM', 'LOCAL_QUORUM', 'LOCAL_ONE']
 const THREE = { east: 1, north: 1, west: 1 }
 
 /** Runs `body` with a client in east. */
@@ -47,7 +49,7 @@ async function writesWithout(name: string, cluster: SimulatedCluster, client: Ca
 test.each([
   ['two datacenters, its own', { east: 1, west: 1 }, 'east', ['LOCAL_ONE']],
   ['three datacenters, its own', THREE, 'east', ['LOCAL_ONE']],
-  ['three datacenters, another', THREE, 'west', ['QUORUM', 'LOCAL_QUORUM', 'LOCAL_ONE']],
+  ...deepOnly(['three datacenters, another', THREE, 'west', ALL_LEVELS]),
 ])('homes: none named, %s is cut off: QUORUM needs most replicas', (_, datacenters, cut, levels) =>
   withSites({ datacenters }, async (cluster, client) => {
     expect(await writesWithout(cut, cluster, client)).toEqual(levels)
@@ -75,7 +77,7 @@ test.each([
 
 test.each([
   [{}, 'east,west', ['LOCAL_ONE']],
-  [{ home: ['east'] }, 'east', ['QUORUM', 'LOCAL_QUORUM', 'LOCAL_ONE']],
+  ...deepOnly([{ home: ['east'] }, 'east', ALL_LEVELS]),
 ])('homes: a second datacenter is added with %j: they are %s', (named, homes, levels) =>
   withSites({ nodes: 1, node: { datacenter: 'east' } }, async (cluster, client) => {
     await cluster.run(client.keyspaces.create('shop'))
