@@ -19,7 +19,7 @@ import { StagedCopy } from '../../../packages/kv/src/replication/streaming/stage
 import { ReplicaQuorum, type RowQuorum } from '../../../packages/protocol/src'
 import { StoreEngine } from '../../../packages/storage/src/engine/store-engine'
 import type { Plan } from '../plan'
-import { all, LOST, type PlantedBug, replace, replaceGetter } from './planted-bug'
+import { all, around, LOST, type PlantedBug, replace, replaceGetter } from './planted-bug'
 
 const SALVAGE = ['packages/kv/test/replication/repair/salvage']
 const DELETES = ['packages/kv/test/replication/streaming/deletes']
@@ -146,12 +146,22 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
       ),
   },
   {
-    // Random runs have few proven cells, and the comparison after the copy finds all others.
+    // The comparison after the copy finds these cells, so only the cost of a move shows it.
     rig: 'tests',
     name: 'a newcomer discards its staged cells',
     suites: ['packages/kv/test/replication/streaming/staged-copy'],
     tests: 'a large copy',
     plant: () => replace(StagedCopy, 'write', () => async () => {}),
+  },
+  {
+    // Runs lose no cell unnoticed.
+    rig: 'tests',
+    name: 'the comparison of a move leaves out the proven cells',
+    suites: ['packages/kv/test/replication/streaming/proven-cells'],
+    tests: 'unnoticed',
+    plant: around(RepairSession, 'copyByKeys', async (session, copy, works) =>
+      copy(await session.begin(works)),
+    ),
   },
   {
     rig: 'tests',

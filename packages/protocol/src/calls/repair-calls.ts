@@ -100,8 +100,6 @@ export interface RepairPage extends RepairDigests {
   readonly listedLeaves?: readonly Buffer[]
   /** Cover the cells that can still be read: see `RepairBegun.salvaged`. Only with 'partial'. */
   readonly isSalvage?: boolean
-  /** The replica is still joining, and must not adopt the proofs. Never sent to another node. */
-  readonly isJoining?: boolean
 }
 
 export interface RepairPaged {

@@ -148,7 +148,6 @@ export class DigestReader {
       provenMs: left.map(({ provenMs }) => provenMs),
       scope,
       ...(isSalvage && { isSalvage }),
-      ...(context.plan.hasCopy && participant === context.own && { isJoining: true }),
       ...(afterKey && { afterKey }),
       ...(listedLeaves && { listedLeaves: left.map((work) => listedLeaves.get(work)!) }),
     })

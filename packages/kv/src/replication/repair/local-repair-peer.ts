@@ -147,7 +147,7 @@ export class LocalRepairPeer implements RepairPeer {
   async page(call: RepairPage): Promise<RepairPaged> {
     const { store } = this.parts
     const { partitions, cutoffMs, judgedMs, provenMs, scope, afterKey, listedLeaves } = call
-    if (call.isJoining !== true) this.learn(partitions, provenMs, scope === 'full')
+    this.learn(partitions, provenMs, scope === 'full')
     const { parts, until, damaged, cells } = await store.digestPage({
       partitions,
       cutoffMs,

@@ -36,8 +36,8 @@ const PASSES_MAX = 4
  * replica has a tombstone.
  *
  * While a partition moves (`isMove`), the session copies the differences once, and then hands over
- * the Paxos promises (`moved-promises.ts`). It uses the digests of step 2 after a complete copy
- * (`hasCopy`) and between datacenters. Otherwise it compares key by key (`paired-copy.ts`).
+ * the Paxos promises (`moved-promises.ts`). It uses the digests of step 2 between datacenters.
+ * Otherwise it compares key by key (`paired-copy.ts`).
  */
 export class RepairSession {
   private readonly context: RepairContext
@@ -145,13 +145,7 @@ export class RepairSession {
    * session's start, so it shows at least the cells that the replica had then. For each key, either
    * all replicas hash the same cell, or they list their cells, and the newest is copied.
    */
-  private async copyByPages(all: readonly Work[]): Promise<void> {
-    // If the copy may lack proven cells, even full digests would miss those that expire soon.
-    const { hasCopy = false } = this.context.plan
-    const doubted = all.filter(({ isFull, provenMs }) => hasCopy && isFull && provenMs > 0)
-    for (const work of doubted) work.provenMs = 0
-    await this.copyByKeys(doubted)
-    const works = all.filter((work) => !doubted.includes(work))
+  private async copyByPages(works: readonly Work[]): Promise<void> {
     for (const isFull of [false, true]) {
       const comparison = new PagedComparison(this.context, isFull ? 'full' : 'partial')
       await comparison.compare(works.filter((work) => work.isFull === isFull))
@@ -175,7 +169,7 @@ export class RepairSession {
 
   /** Step 1. @returns the partitions that are not blocked. */
   private async begin(works: readonly Work[]): Promise<Work[]> {
-    const { epoch, complete, cutoffMs, paged, isMove = false, hasCopy } = this.context.plan
+    const { epoch, complete, cutoffMs, paged, isMove = false } = this.context.plan
     invariant(!(isMove && complete), 'no repair cutoff rises while a partition moves')
     await this.context.askAll(works, async (participant, mine) => {
       const partitions = mine.map(({ partition }) => partition)
@@ -183,12 +177,11 @@ export class RepairSession {
       const { generation, provenMs, fullDue, salvaged } = await participant.peer.begin(call)
       this.generations.set(participant, generation)
       if (fullDue !== undefined) this.paging.add(participant)
-      const doubted = hasCopy && participant === this.context.own ? [] : fullDue
       mine.forEach((work, i) => {
         work.provenMs = Math.max(work.provenMs, provenMs[i]!)
         // If a replica is absent, do not compare fully. That would prove nothing, so a full
         // comparison would be due again in every session.
-        work.isFull ||= (complete || isMove) && doubted?.includes(work.partition) === true
+        work.isFull ||= (complete || isMove) && fullDue?.includes(work.partition) === true
         if (!isMove || salvaged?.includes(work.partition) !== true) return
         if (work.salvaged !== undefined) this.context.block(work, participant, DAMAGED)
         work.salvaged = participant

@@ -30,12 +30,6 @@ export interface SessionPlan {
    * which costs less between datacenters.
    */
   readonly isMove?: boolean
-  /**
-   * This node joins the partitions, and has copied all cells of one of `others` during the move.
-   * That replica had every cell up to the proof, which does not advance during a move. So this node
-   * has them too. If one of `others` doubts its proven cells, the session compares key by key.
-   */
-  readonly hasCopy?: boolean
   /** Runs before a move's copy if a participant is incomplete: see `streaming/refill.ts`. */
   readonly refill?: (partition: number) => Promise<void>
   /**

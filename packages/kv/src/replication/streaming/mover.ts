@@ -32,9 +32,8 @@ const LATER_MS = 1_000
  *    no cell gets in whose tombstone the holders may have purged.
  * 3. **Copy** (`PartitionCopier`): the node fetches the cells of one holder, and writes most of
  *    them straight to SSTables (`StagedCopy`).
- * 4. **Compare** (`PartitionComparer`): the node compares itself with the other replicas. After a
- *    complete copy, it leaves out the cells that repair has proven. Afterwards a majority of the
- *    future holders has every acknowledged write.
+ * 4. **Compare** (`PartitionComparer`): the node compares itself with the other replicas.
+ *    Afterwards a majority of the future holders has every acknowledged write.
  * 5. **Report**: the node tells the Raft leader that the row is ready for its next stage.
  *
  * A new datacenter does not count for consistency levels yet, so it is filled without step 4.

@@ -25,11 +25,6 @@ export interface PartitionTask {
   /** The task was created when this node started, not by a change of the map. */
   readonly isFromStart: boolean
   failures: number
-  /**
-   * The holder in this datacenter whose cells this node has copied completely. It is lost by a
-   * restart, as the cells may be.
-   */
-  copiedFrom: number | undefined
 }
 
 export interface LocalPartitions {
@@ -68,10 +63,7 @@ export class MovingPartitions {
       if (work === undefined) this.tasks.delete(partition)
       else {
         const isFromStart = before === undefined
-        const previous = this.tasks.get(partition)
-        const isCopied = work === 'compare' && previous?.row.move?.stage === 'copying'
-        const copiedFrom = isCopied ? previous.copiedFrom : undefined
-        this.tasks.set(partition, { partition, row, work, isFromStart, failures: 0, copiedFrom })
+        this.tasks.set(partition, { partition, row, work, isFromStart, failures: 0 })
       }
       isNew ||= work !== undefined
     }

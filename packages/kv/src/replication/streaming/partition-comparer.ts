@@ -1,5 +1,5 @@
 import { tuningOf } from '@cassiopeia/env'
-import { FeatureLevel, featureLevelOf, invariant, STAMP_MS_MAX } from '@cassiopeia/protocol'
+import { invariant, STAMP_MS_MAX } from '@cassiopeia/protocol'
 import { leaverForDamage } from '../../cluster/members/rebalance/damaged-replicas'
 import { isSchemeMove } from '../../cluster/members/rebalance/row-moves'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
@@ -30,13 +30,14 @@ const ABSENCE_MS_MAX = 60_000
 const NO_CUTOFF_MS = STAMP_MS_MAX - 1
 
 /**
- * How the replicas of a moving partition are compared:
+ * How the replicas of a moving partition are compared. Both methods include the proven cells,
+ * because the holder that a joiner has copied from may have lost some without noticing it.
  *
  * - `keys`: key by key. This relies on nothing that happened before.
- * - `unproven`: by digests of the cells above the proof. See `SessionPlan.hasCopy`.
- * - `remote`: by digests, between datacenters and for a change of the replication scheme.
+ * - `remote`: by digests, between datacenters and for a change of the replication scheme. They are
+ *   full until a full comparison has included the joiner.
  */
-type Method = 'keys' | 'unproven' | 'remote'
+type Method = 'keys' | 'remote'
 
 interface Absence {
   readonly sinceMs: number
@@ -132,7 +133,7 @@ export class PartitionComparer {
   /** The other nodes that take part in a comparison; undefined if too few are usable. */
   private othersOf(
     view: ClusterView,
-    { row, partition, copiedFrom }: PartitionTask,
+    { row, partition }: PartitionTask,
     usesAvoided: boolean,
     survey: DamageSurvey,
   ): readonly number[] | undefined {
@@ -151,7 +152,7 @@ export class PartitionComparer {
       (usesAvoided || (this.troubledUntilMs.get(seat) ?? 0) <= nowMs)
     const isGone = (seat: number) => unfit.includes(seat) || this.isGone(view, seat)
     const isMember = (seat: number) => view.memberAt(seat) !== undefined
-    return comparisonSet(row, view.ownIndex, isUsable, isGone, isMember, copiedFrom)
+    return comparisonSet(row, view.ownIndex, isUsable, isGone, isMember)
   }
 
   /** Whether the comparison need not wait any longer for a leaving node that cannot take part. */
@@ -193,9 +194,11 @@ export class PartitionComparer {
       cutoffMs: NO_CUTOFF_MS,
       isMove: true,
       refill: this.refillOf(view, batch),
-      hasCopy: method === 'unproven',
-      ...(method !== 'keys' && { ...cutoffs(), paged: { isFullDue: () => false } }),
-      ...(method === 'remote' && { relays: relay().relaysIn(view) }),
+      ...(method === 'remote' && {
+        ...cutoffs(),
+        paged: { isFullDue: () => false },
+        relays: relay().relaysIn(view),
+      }),
     }
     let keys = 0
     const watch: SessionWatch = {
@@ -259,7 +262,6 @@ export class PartitionComparer {
 }
 
 function methodOf(view: ClusterView, task: PartitionTask, others: readonly number[]): Method {
-  if (isSchemeMove(task.row.move) || others.some((seat) => view.isRemote(seat))) return 'remote'
-  const isCopied = task.copiedFrom !== undefined && others.includes(task.copiedFrom)
-  return isCopied && featureLevelOf(view.map) >= FeatureLevel.partialRepair ? 'unproven' : 'keys'
+  const isRemote = isSchemeMove(task.row.move) || others.some((seat) => view.isRemote(seat))
+  return isRemote ? 'remote' : 'keys'
 }

@@ -33,8 +33,8 @@ const NEAR_ATTEMPTS = 3
 
 /**
  * Step 3 of `mover.ts`: fetches the cells of partitions that this node joins. The comparison that
- * follows finds all missing cells, unless `PartitionTask.copiedFrom` says that the copy is complete. This
- * node pulls each page of cells, so no cells of an abandoned copy arrive late.
+ * follows finds all missing cells. This node pulls each page of cells, so no cells of an abandoned
+ * copy arrive late.
  *
  * With datacenters (`Row.scheme`) there may be no comparison afterwards, so the copy is never
  * skipped. The copied cells are then made durable before this node reports the copy as done,
@@ -71,7 +71,7 @@ export class PartitionCopier {
     if (waiting.length === 0) return 'idle'
     const skipped = this.isUsed ? [] : waiting.filter(({ row }) => row.scheme === undefined)
     if (skipped.length > 0) {
-      this.finish(skipped, undefined)
+      this.finish(skipped)
       return 'more'
     }
     waiting.sort((a, b) => splitsOf(a) - splitsOf(b))
@@ -110,10 +110,10 @@ export class PartitionCopier {
     const refused = new Map<PartitionTask, Error>()
     /** The tasks whose cells have all arrived, but may still be staged. */
     const arrived: PartitionTask[] = []
-    const commit = async (copiedFrom: number | undefined): Promise<void> => {
+    const commit = async (): Promise<void> => {
       await staged.commit()
       if (arrived.some(({ row }) => row.scheme !== undefined)) await store.sync()
-      this.finish(arrived.splice(0), copiedFrom)
+      this.finish(arrived.splice(0))
     }
     for (;;) {
       const first = left[0]
@@ -151,7 +151,7 @@ export class PartitionCopier {
       arrived.push(...done.filter((task) => !refused.has(task)))
       left = left.slice(done.length)
       const isDue = staged.bytes === 0 || staged.bytes >= this.stagedBytes || left.length === 0
-      if (done.length > 0 && isDue) await commit(isRemote ? undefined : source)
+      if (done.length > 0 && isDue) await commit()
       afterKey = until?.afterKey
       const rest = (bytes: number, tookMs: number) =>
         this.pace.spend(bytes, tookMs, isUrgent(view, batch), isRemote)
@@ -216,10 +216,9 @@ export class PartitionCopier {
     })
   }
 
-  private finish(tasks: readonly PartitionTask[], copiedFrom: number | undefined): void {
+  private finish(tasks: readonly PartitionTask[]): void {
     for (const task of tasks) {
       invariant(task.work === 'copy', 'a partition is copied once')
-      task.copiedFrom = copiedFrom
       task.work = task.row.move!.stage === 'copying' ? 'report' : 'compare'
     }
     if (tasks.length > 0) this.onCopied()
