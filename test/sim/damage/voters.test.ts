@@ -188,20 +188,70 @@ test.each([3, ...deepOnly(1)])(
     }),
 )
 
+/**
+ * Leaves the leader with a change that only its log has, and without its map. All nodes are down.
+ * @returns the nodes, the former leader first.
+ */
+async function loseMapAfterChange(scene: Scene): Promise<[number, ...number[]]> {
+  const { cluster } = scene
+  await prepare(scene)
+  const [former, ...others] = leaderFirst(scene)
+  for (const node of others) cluster.kill(node)
+  const { epoch, members } = cluster.node(former).context.view!.map
+  const change = { epoch, members: members.map((member) => ({ ...member, rack: 'overruled' })) }
+  await Promise.race([authorityOf(scene, former).propose(change), scene.sleep(500)])
+  remove(scene, [former], 'cluster-map')
+  return [former, ...others]
+}
+
+function racksOf({ cluster }: Scene, node: number): unknown[] {
+  return cluster.node(node).context.view!.map.members.map(({ rack }) => rack)
+}
+
 test('voters: a map is lost, and the last change in the log was overruled: it is not used', () =>
   Scene.run(async (scene) => {
-    const { cluster } = scene
-    await create(scene, 'first')
-    const [former, ...others] = leaderFirst(scene)
-    for (const node of others) cluster.kill(node)
-    const { epoch, members } = cluster.node(former).context.view!.map
-    const change = { epoch, members: members.map((member) => ({ ...member, rack: 'other' })) }
-    await Promise.race([authorityOf(scene, former).propose(change), scene.sleep(500)])
-    remove(scene, [former], 'cluster-map')
-    await Promise.all(others.map((node) => cluster.restart(node)))
+    const [former, ...others] = await loseMapAfterChange(scene)
+    await Promise.all(others.map((node) => scene.cluster.restart(node)))
     await create(scene, 'second')
     await accept(scene, [former])
     await expectOneMap(scene, indexes(scene), 'second')
+  }))
+
+test.each([
+  ['another change', ['second'], false],
+  ...deepOnly(['no change', [], false], ['a change, and the voter restarts', ['second'], true]),
+] as const)('voters: a map from the log is overruled by %s: it is replaced', (_, names, restarts) =>
+  Scene.run(async (scene) => {
+    const { cluster } = scene
+    const [former, ...others] = await loseMapAfterChange(scene)
+    await Promise.all(others.map((node) => cluster.restart(node)))
+    for (const name of names) await create(scene, name)
+    await scene.sleep(10_000)
+    for (const node of others) cluster.kill(node)
+    await accept(scene, [former])
+    expect(racksOf(scene, former)).toContain('overruled')
+    if (restarts) cluster.kill(former)
+    await Promise.all(others.map((node) => cluster.restart(node)))
+    await supervise(scene, [former], 20_000)
+    await expectOneMap(scene, indexes(scene), names[0] ?? 'first')
+    for (const node of indexes(scene)) expect(racksOf(scene, node)).not.toContain('overruled')
+    await expectWhole(scene)
+    expect(JSON.stringify(cluster.machine(former).logLines())).toContain('has repaired itself')
+  }),
+)
+
+test('voters: a map from the log is overruled, and the node no longer votes: it is replaced', () =>
+  Scene.run(async (scene) => {
+    const [former, ...others] = await loseMapAfterChange(scene)
+    await accept(scene, [former])
+    // No Raft message reaches the node, as after a change of voters.
+    jest.spyOn(authorityOf(scene, former), 'onMessage').mockReturnValue()
+    jest.spyOn(authorityOf(scene, former), 'tick').mockReturnValue()
+    await Promise.all(others.map((node) => scene.cluster.restart(node)))
+    for (const name of ['second', 'third']) await create(scene, name)
+    await supervise(scene, [former], 45_000)
+    await expectOneMap(scene, indexes(scene), 'second')
+    for (const node of indexes(scene)) expect(racksOf(scene, node)).not.toContain('overruled')
   }))
 
 test('voters: an earlier release has marked two states as outdated: they are learnt again', () =>

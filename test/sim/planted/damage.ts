@@ -1,7 +1,8 @@
 import { DiskMark } from '../../../packages/kv/src/cluster/topology/disk-mark'
+import { ProvisionalMap } from '../../../packages/kv/src/cluster/topology/provisional-map'
 import { StoreEngine } from '../../../packages/storage/src/engine/store-engine'
 import { Watermarks } from '../../../packages/storage/src/watermarks'
-import { type PlantedBug, replace } from './planted-bug'
+import { around, type PlantedBug, replace } from './planted-bug'
 
 const SHORT_LOG = {
   rig: 'tests',
@@ -27,5 +28,12 @@ export const DAMAGE_BUGS: readonly PlantedBug[] = [
     suites: ['test/sim/damage/self-repair'],
     tests: 'old copy',
     plant: () => replace(DiskMark, 'isOldCopy', () => () => false),
+  },
+  {
+    name: 'self-repair: any committed map confirms a provisional one',
+    rig: 'tests',
+    suites: ['test/sim/damage/voters'],
+    tests: 'overruled by another change',
+    plant: around(ProvisionalMap, 'onDecided', (_, onDecided, map) => onDecided(map, true)),
   },
 ]

@@ -35,6 +35,7 @@ import {
   readIdentity,
   writeIdentity,
 } from '../cluster/topology/node-identity'
+import { isSameMap, ProvisionalMap } from '../cluster/topology/provisional-map'
 import { isOnlyVoter } from '../cluster/topology/voters'
 import type { RepairState } from '../replication/repair/repair-state'
 import { damageOfPromises } from '../replication/replica/promise-log'
@@ -65,6 +66,8 @@ export interface LossRecord {
   readonly acceptedMs?: number
   /** Whether an operator has accepted the loss 'votes'. */
   readonly areVotesAccepted?: boolean
+  /** With the loss 'map': the file `cluster-map` has a `ProvisionalMap`. */
+  readonly isMapProvisional?: boolean
   /** The least generation and mark with which the node starts. */
   readonly floor?: { readonly generation: number; readonly mark: number }
 }
@@ -101,7 +104,8 @@ const OF_STORE = /^\d{16}\./
  *
  * 1. Each file is checked by its checksums and its watermark (`DiskMark`).
  * 2. If the cluster map is lost, the Raft leader's is fetched. By an old map, the node would delete
- *    partitions that it holds now. The only voter finds the map in its own Raft state.
+ *    partitions that it holds now. The only voter finds the map in its own Raft state. After an
+ *    acceptance any voter does, if no leader answers: see `ProvisionalMap`.
  * 3. If no other node has what is lost, the start fails, and nothing is changed. The
  *    operator's acceptance then covers only these *only copies*, and all the rest is rebuilt.
  *    Without only copies it covers everything, since it answers a rebuild that cannot end.
@@ -114,6 +118,8 @@ export class DirectoryCheck {
   private readonly directory: string
   /** Whether the stored watermarks are still true, so that the next start may use them too. */
   keepsWatermarks = false
+  /** Set if this start has taken a map that may not be committed. */
+  provisional: ProvisionalMap | undefined
   private isAccepted = false
   /** The losses that were reported before this start. An acceptance covers no others. */
   private reported: ReadonlySet<string> = new Set()
@@ -315,14 +321,16 @@ export class DirectoryCheck {
       const losses = new Set([...this.record.losses, ...found])
       const identity = await this.readIdentity()
       if (identity === undefined) throw new CassioError('CASSIO_CORRUPT', cause)
-      const stored = await readIntactMap(this.ports.disk, this.directory)
+      const intact = await readIntactMap(this.ports.disk, this.directory)
+      const wasProvisional = this.record.isMapProvisional === true && this.provisional === undefined
+      const stored = wasProvisional ? undefined : intact
       const logged =
         losses.has('map') && !losses.has('votes')
           ? await mapOfVoter(ports.disk, `${directory}/raft`, identity.nodeId)
           : undefined
       // If most voters have lost their maps, no leader will answer.
-      const voted =
-        logged?.isAlone || (isAccepted && stored === undefined) ? logged?.map : undefined
+      const mayUseLog = logged?.isAlone || wasProvisional || (isAccepted && stored === undefined)
+      const voted = mayUseLog ? logged?.map : undefined
       const takeMap = () => {
         if (voted === undefined) return this.fetchMap(cause, identity, stored, canAccept)
         if (logged!.isAlone) return voted
@@ -331,9 +339,18 @@ export class DirectoryCheck {
       }
       const canAccept = stored !== undefined || logged !== undefined
       const needsMap =
-        losses.delete('map') && (voted !== undefined || !isAccepted || stored === undefined)
+        losses.delete('map') &&
+        this.provisional === undefined &&
+        (voted !== undefined || !isAccepted || stored === undefined)
       if (needsMap) await this.noteReported(found)
       const map = needsMap ? await takeMap() : stored
+      if (needsMap && map === voted && !logged!.isAlone) this.provisional = new ProvisionalMap(map!)
+      if (this.provisional !== undefined) losses.add('map')
+      // By a wrong map, the node may have deleted partitions that it holds.
+      if (wasProvisional && !(intact && isSameMap(intact, map!))) {
+        found = [...found, 'replicas']
+        losses.add('replicas')
+      }
       // A node that has joined was not given the cluster's layout.
       if (this.standIn !== undefined && map !== undefined && this.settings.members.length === 0) {
         const { partitionBits, replicationFactor } = map
@@ -359,7 +376,7 @@ export class DirectoryCheck {
       }
       if (isRefused && !isAccepted) {
         // Neither a salvage nor the start that accepts the loss waits for a map.
-        if (needsMap) await spare.use(storeMap)
+        if (needsMap && !wasProvisional) await spare.use(storeMap)
         await this.noteReported(found)
         throw this.refusal(cause, map && keyspacesOf(map, onlyCopies))
       }
@@ -378,15 +395,18 @@ export class DirectoryCheck {
         ? { kept: without(own, rebuilt) }
         : { ...(replicas && { replicas }), ...(kept && { kept }) }
       await spare.use(async () => {
-        if (needsMap) await storeMap()
+        if (needsMap && this.provisional === undefined) await storeMap()
         await this.save({
           losses: [...losses],
           cause,
           ...(losses.has('replicas') && scope),
           ...(floor && { floor }),
+          ...(this.provisional && { isMapProvisional: true }),
           ...(losses.has('votes') && areVotesAccepted && { areVotesAccepted }),
           ...(acceptedMs !== undefined && { acceptedMs }),
         })
+        // After a crash, a provisional map must not be there without its record.
+        if (needsMap && this.provisional !== undefined) await storeMap()
       })
       await setAside()
       const event = isAccepted ? 'the damage is accepted' : 'the node repairs itself'

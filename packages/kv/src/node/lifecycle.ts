@@ -68,6 +68,7 @@ export class Lifecycle {
     const { settings, identity, tls, ports, selfRepair } = this.parts
     const { membership, gate, acceptor, gossipService, transport, regular, layers } = this.services
     membership.changes.authority.hasLostState = selfRepair.has('votes')
+    membership.changes.provisional = selfRepair.provisional
     membership.changes.authority.generation = identity.generation
     const stored = await membership.readStored()
     // A restarted node must not accept plain text if its map requires TLS.

@@ -6,6 +6,7 @@ import type { Finding } from '../cluster/health/own-problems'
 import type { Authority } from '../cluster/topology/authority'
 import type { ClusterView } from '../cluster/topology/cluster-view'
 import { relearnVotes } from '../cluster/topology/lost-votes'
+import type { ProvisionalMap } from '../cluster/topology/provisional-map'
 import type { RepairState } from '../replication/repair/repair-state'
 import type { LocalReplica } from '../replication/replica/local-replica'
 import type { ReplicaDamage } from '../replication/streaming/mover-ports'
@@ -66,6 +67,10 @@ export class SelfRepair {
     return this.parts.check.record.losses.includes(loss)
   }
 
+  get provisional(): ProvisionalMap | undefined {
+    return this.parts.check.provisional
+  }
+
   get hasAccepted(): boolean {
     return this.parts.check.record.acceptedMs !== undefined
   }
@@ -122,7 +127,9 @@ export class SelfRepair {
     if (losses.length === 0) return undefined
     const step = this.has('replicas')
       ? `${this.total - this.replicasLeft} of ${this.total} partitions are rebuilt`
-      : 'it asks the other nodes for the state of the voters'
+      : this.has('map')
+        ? 'it waits until the voters confirm its cluster map'
+        : 'it asks the other nodes for the state of the voters'
     return `the node repairs itself, ${step} (${cause})`
   }
 
@@ -130,7 +137,7 @@ export class SelfRepair {
     const message = this.progress
     const { check } = this.parts
     // Another acceptance would change nothing.
-    const isAccepted = check.record.areVotesAccepted === true && !this.has('replicas')
+    const isAccepted = (check.record.areVotesAccepted || this.has('map')) && !this.has('replicas')
     const advice = isAccepted
       ? 'The damage is accepted. The repair waits until most voters answer, and their logs say what they need.'
       : `The repair needs all other replicas. Check the disk. If another replica is damaged too, not yet repaired after accept-damage, or lost for good, each damaged node waits for you. ${check.acceptAdvice}`
@@ -199,8 +206,14 @@ export class SelfRepair {
     this.isClosed = true
     await checked
     if (!oldCopy) return false
-    const losses = ['replicas', 'votes', 'map', 'starts'] as const
-    const saved = this.parts.check.save({ losses, cause: 'its data directory is an old copy' })
+    // The record has this loss already.
+    if (this.provisional?.state === 'refuted') return true
+    const { check } = this.parts
+    const saved = check.save({
+      losses: ['replicas', 'votes', 'map', 'starts'],
+      cause: 'its data directory is an old copy',
+      ...(check.record.isMapProvisional && { isMapProvisional: true }),
+    })
     return saved.then(
       () => true,
       () => false,
@@ -235,7 +248,7 @@ export class SelfRepair {
     this.hasBlockDamage = false
     if (damages.length > 0) await check.noteReported(['blocks'])
     await check.aside.link(damages)
-    const { replicas, kept: _, ...record } = check.record
+    const { replicas, kept: _, isMapProvisional: __, ...record } = check.record
     // An earlier release may have marked the Raft state as outdated without recording the loss.
     if (authority.hasLostState && !this.has('votes')) {
       const cause = record.losses.length > 0 ? record.cause! : 'its Raft state is an old copy'
@@ -247,9 +260,10 @@ export class SelfRepair {
     if (store.isDiskLow && this.left.length < this.total) await check.aside.trim(0)
     const isAccepted = record.areVotesAccepted === true
     if (authority.hasLostState) await relearnVotes(authority, view, calls, isAccepted)
-    const losses = record.losses.filter((loss) =>
-      loss === 'votes' ? authority.hasLostState : this.replicasLeft > 0,
-    )
+    const losses = record.losses.filter((loss) => {
+      if (loss === 'map') return this.provisional?.state !== 'confirmed'
+      return loss === 'votes' ? authority.hasLostState : this.replicasLeft > 0
+    })
     const { left: partitions, epoch = 0, total } = this
     if (
       losses.length < record.losses.length ||
@@ -263,6 +277,7 @@ export class SelfRepair {
         ...record,
         losses,
         ...(losses.includes('replicas') && { replicas: { partitions, epoch, total } }),
+        ...(losses.includes('map') && { isMapProvisional: true }),
       })
     }
     if (losses.length === 0) logger.info('the node has repaired itself', { partitions: total })

@@ -184,7 +184,11 @@ export class Founding {
 }
 
 /** Sends a map to founders that may have none yet. */
-export function sendMap(map: ClusterMap, peers: readonly (PeerLink | undefined)[]): void {
+export function sendMap(
+  map: ClusterMap | undefined,
+  peers: readonly (PeerLink | undefined)[],
+): void {
+  if (map === undefined) return
   const message = pack({ map: encodeClusterMap(map) })
   for (const peer of peers) if (peer?.open === true) peer.link!.send(MessageType.FOUNDING, message)
 }

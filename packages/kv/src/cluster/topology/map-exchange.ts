@@ -7,6 +7,7 @@ import type { ClusterView } from './cluster-view'
 import { OLD_COPY_TEXT } from './disk-mark'
 import { CHANGING_FORMAT } from './map-format'
 import { decodeMapUpdate, MapUpdates } from './map-updates'
+import type { ProvisionalMap } from './provisional-map'
 
 /** The same changes of the cluster map are sent to a peer again only after this time. */
 const RESEND_MS = 1_000
@@ -39,6 +40,8 @@ export interface MapExchangePorts {
 export class MapExchange implements AuthorityOwner {
   readonly authority: Authority
   readonly history: MapUpdates
+  /** Set before the start if the node's map comes from its Raft log. */
+  provisional: ProvisionalMap | undefined
   /** When each peer was last sent changes, and from which epoch on. */
   private readonly lastSent = new Map<PeerLink, { readonly epoch: number; readonly atMs: number }>()
   /** The epoch that each peer in another datacenter reports, and since when. */
@@ -59,6 +62,25 @@ export class MapExchange implements AuthorityOwner {
     return this.owner.latest
   }
 
+  /** The map in use, unless it may not be committed. Only this map is sent to other nodes. */
+  get committed(): ClusterMap | undefined {
+    return this.isInDoubt ? undefined : this.owner.view?.map
+  }
+
+  private get isInDoubt(): boolean {
+    return this.provisional !== undefined && this.provisional.state !== 'confirmed'
+  }
+
+  /** Called with each heartbeat. */
+  tick(): void {
+    const { authority, provisional } = this
+    authority.tick()
+    provisional?.tick(authority.restingEpoch, this.ports.time.nowMs)
+    if (provisional?.state !== 'refuted') return
+    const message = "the voters have not confirmed the cluster map from this node's Raft log"
+    this.owner.onFatal(new CassioError('CASSIO_CORRUPT', message))
+  }
+
   /**
    * Handles the epoch that a peer has reported. If the peer's map is older than this node's, the
    * peer is sent the changes that it lacks.
@@ -67,6 +89,7 @@ export class MapExchange implements AuthorityOwner {
     const peer = this.owner.peerAt(address)
     if (peer === undefined) return
     this.epochs.set(peer, epoch)
+    this.provisional?.onPeerEpoch(epoch, this.ports.time.nowMs)
     if (epoch > 0 && !this.isFollowing(peer, epoch)) this.inform(peer, epoch)
   }
 
@@ -90,7 +113,7 @@ export class MapExchange implements AuthorityOwner {
   }
 
   inform(peer: PeerLink, epoch: number): void {
-    const map = this.owner.view?.map
+    const map = this.committed
     if (map === undefined || epoch >= map.epoch || !canFollow(peer)) return
     const { nowMs } = this.ports.time
     const last = this.lastSent.get(peer)
@@ -108,6 +131,7 @@ export class MapExchange implements AuthorityOwner {
 
   /** Handles MAP_CHANGE. @throws RangeError if damaged; CassioError for an unusable map. */
   onMapChange(body: Buffer): void {
+    if (this.isInDoubt) return
     const update = decodeMapUpdate(body, this.owner.newestReceived ?? this.owner.latest)
     if (update === undefined) return
     if (update.change !== undefined) this.history.add(update.change)
@@ -115,11 +139,12 @@ export class MapExchange implements AuthorityOwner {
   }
 
   onDecided(map: ClusterMap, change?: MapChange): void {
+    this.provisional?.onDecided(map, this.authority.voterState?.hasRecovered === true)
     if (change !== undefined) {
       this.history.add(change)
       if (this.authority.isLeader) this.spread(change.epoch, map)
     }
-    if (map.epoch > (this.owner.latest?.epoch ?? 0)) this.owner.offer(map)
+    if (map.epoch > (this.owner.latest?.epoch ?? 0) && !this.isInDoubt) this.owner.offer(map)
   }
 
   /** The leader sends each change to all members immediately. `inform` resends lost changes. */

@@ -346,7 +346,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     if (!sharesDisk) this.identity.diskMark.onAdmitted()
     this.ports.logger.info('peer connected', { peer: peer.name, node: welcome.nodeId })
     if (this.view === undefined) this.founding.onLinkChanged(peer)
-    else if (welcome.epoch === 0) sendMap(this.view.map, [peer])
+    else if (welcome.epoch === 0) sendMap(this.changes.committed, [peer])
     else this.changes.inform(peer, welcome.epoch)
     this.owner.onPeerFound(peer, welcome)
   }
@@ -456,7 +456,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
       this.offer(decodeClusterMap(Buffer.from(message.map)))
     } else if (this.view !== undefined) {
       // The peer has no map yet, or it would not have sent this.
-      sendMap(this.view.map, [this.peerAt(from)])
+      sendMap(this.changes.committed, [this.peerAt(from)])
     } else {
       this.founding.onMessage(machineAddress({ address: from, lane }), message)
     }
@@ -473,7 +473,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
 
   /** Called with each heartbeat. */
   tick(): void {
-    this.changes.authority.tick()
+    this.changes.tick()
     if (this.view !== undefined) this.mapStore.tick()
     if (this.view === undefined) this.founding.tick()
     else this.lookForSeeds()
