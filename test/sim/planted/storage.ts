@@ -1,6 +1,6 @@
 import type { Disk } from '../../../packages/env/src'
 import { SimDisk } from '../../../packages/env/src/sim/sim-disk'
-import { crc32, isTombstone } from '../../../packages/protocol/src'
+import { cellWithoutValue, crc32, isTombstone } from '../../../packages/protocol/src'
 import { BATCH_HEADER_BYTES, LOG_FRAMING } from '../../../packages/storage/src/commit-log/format'
 import { SegmentReader } from '../../../packages/storage/src/commit-log/reader'
 import { LogReplay } from '../../../packages/storage/src/commit-log/replay'
@@ -14,6 +14,7 @@ import { Merger } from '../../../packages/storage/src/engine/compact/merger'
 import { PurgeGate } from '../../../packages/storage/src/engine/compact/purge-gate'
 import { Lookup } from '../../../packages/storage/src/engine/read/lookup'
 import { ValueFile } from '../../../packages/storage/src/engine/versions/value-files'
+import { MergedValues } from '../../../packages/storage/src/jobs/merged-values'
 import { Manifest } from '../../../packages/storage/src/manifest/manifest'
 import {
   Memtable,
@@ -39,6 +40,22 @@ function storageTests(...names: string[]): string[] {
 
 /** Bugs in what a node keeps. */
 export const STORAGE_BUGS: readonly PlantedBug[] = [
+  {
+    // Runs use no fences of deleted keys.
+    rig: 'tests',
+    name: 'an expired value loses its fence',
+    suites: ['packages/kv/test/replication/repair/kept-fences'],
+    tests: 'a former holder is refused',
+    plant: () =>
+      replace(
+        MergedValues,
+        'tombstoneOf',
+        (of) =>
+          function (this: MergedValues, cell: Buffer, at: number) {
+            return cellWithoutValue(of.call(this, cell, at), 0)
+          },
+      ),
+  },
   {
     name: 'the event loop answers a lone write without its sync',
     rig: 'engine',

@@ -380,25 +380,6 @@ export function cellWithoutValue(cell: Buffer, at: number): Buffer {
   return copy
 }
 
-/**
- * The tombstone that stands for an expired cell. It hides older versions as the cell did. If the
- * cell's Paxos round has changed nothing, the SERIAL record stays: without it, the tombstone would
- * count as a delete at the time of the round, and undo the writes that the round has missed.
- */
-export function expiredTombstone(cell: Buffer, at: number): Buffer {
-  const end = at + cellSize(cell, at)
-  const recordAt = end - cellRecordBytes(cell, at)
-  const valueAt = at + CELL_HEADER_BYTES + cellKeyLength(cell, at)
-  // A record begins with the stamp of the key's last change.
-  const keepsRecord = recordAt < end && compareStamps(cell, recordAt, cell, at + CELL_STAMP_AT) < 0
-  const tombstone = keepsRecord
-    ? Buffer.concat([cell.subarray(at, valueAt), cell.subarray(recordAt, end)])
-    : cellWithoutValue(cell, at)
-  setCellSize(tombstone, 0, tombstone.length)
-  setCellFlags(tombstone, 0, cellFlags(tombstone, 0) | CellFlag.tombstone)
-  return tombstone
-}
-
 /** Relabels Redis data types as plain bytes in these cells, for clients that do not know them. */
 export function withoutDataTypes(cells: Buffer, from: number, to: number): void {
   for (let at = from; at < to; at += cellSize(cells, at)) {

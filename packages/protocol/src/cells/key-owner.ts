@@ -15,7 +15,7 @@ import { type KeyOwner, type Moment, NEVER } from './serial-record'
  * | not stored | any other writer | the session whose token is the fence, if it lists the key |
  *
  * The last row covers leases below that feature level. It also covers clients that write with a
- * lease's token, as an import does. A change without a token keeps the owner.
+ * lease's token, as an import does. A change or delete without a token keeps the owner.
  */
 
 /** The parts of a key's state that say who owns it. */
@@ -42,7 +42,8 @@ export function ownerAfter(
   next: StoredValue | null,
   token?: Moment,
 ): KeyOwner | undefined {
-  if (next === null || fence === NEVER) return undefined
+  if (fence === NEVER) return undefined
+  if (next === null) return token === undefined ? owner : undefined
   if (token !== undefined) {
     return token === fence && value !== undefined && owner === 'lease' ? owner : undefined
   }

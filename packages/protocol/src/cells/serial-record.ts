@@ -10,12 +10,15 @@ import {
   cellFlags,
   cellRecordBytes,
   cellSize,
+  cellValueAt,
+  cellWithoutValue,
   setCellExpiryMs,
+  setCellFlags,
   setCellRecordBytes,
   setCellSize,
   writeCell,
 } from './cell'
-import { STAMP_BYTES } from './stamp'
+import { compareStamps, STAMP_BYTES } from './stamp'
 
 /**
  * The history of a key's SERIAL (atomic) operations. It is stored in the cell, after the value:
@@ -51,7 +54,8 @@ export interface SerialRecord {
 
 /**
  * The owner of a key's value: see `key-owner.ts`. 'lease': the lease session whose fencing token is
- * `fence`. 'none': no lease owns the value, and `fence` is left over from a deleted value.
+ * `fence`. 'none': no lease owns the value, and `fence` is left over from a deleted value. A
+ * tombstone may have an owner too: see `keepsFence`.
  */
 export type KeyOwner = 'lease' | 'none'
 
@@ -289,6 +293,45 @@ export function serialRecordOf(cell: Buffer, at: number): SerialRecord {
 export function serialStateOf(cell: Buffer, at: number): SerialState {
   const end = at + cellSize(cell, at)
   return decodeState(cell, end - cellRecordBytes(cell, at), end)
+}
+
+/**
+ * Whether the cell must stay when its value is deleted or has expired, because it has the fence
+ * that a client gave with its write. Without the cell, the key would accept a former holder's write.
+ *
+ * The fence of a lease need not stay, because the lease's record refuses late writes. The cells of
+ * leases have an owner, or a precedence if the end of the lease has deleted them.
+ */
+export function keepsFence(cell: Buffer, at: number): boolean {
+  const recordBytes = cellRecordBytes(cell, at)
+  if (recordBytes < LOCK_AT) return false
+  const end = at + cellSize(cell, at)
+  const from = end - recordBytes
+  if (momentAt(cell, from + FENCE_AT) === NEVER) return false
+  const marksAt = from + LOCK_AT + cell[from + LOCK_BYTES_AT]!
+  return (
+    ownerAt(cell, marksAt, end) === undefined && markAt(cell, marksAt, end) !== MARKS.precedence
+  )
+}
+
+/**
+ * The tombstone that stands for an expired cell. It hides older versions as the cell did. The
+ * SERIAL record stays if the cell `keepsFence`, or if its Paxos round has changed nothing. Without
+ * the record, that tombstone would count as a delete at the time of the round, and undo the writes
+ * that the round has missed.
+ */
+export function expiredTombstone(cell: Buffer, at: number): Buffer {
+  const end = at + cellSize(cell, at)
+  const recordAt = end - cellRecordBytes(cell, at)
+  // A record begins with the stamp of the key's last change.
+  const isUnchanged = recordAt < end && compareStamps(cell, recordAt, cell, at + CELL_STAMP_AT) < 0
+  const tombstone =
+    isUnchanged || keepsFence(cell, at)
+      ? Buffer.concat([cell.subarray(at, cellValueAt(cell, at)), cell.subarray(recordAt, end)])
+      : cellWithoutValue(cell, at)
+  setCellSize(tombstone, 0, tombstone.length)
+  setCellFlags(tombstone, 0, cellFlags(tombstone, 0) | CellFlag.tombstone)
+  return tombstone
 }
 
 /** The stamp of the key's last change: the cell's own stamp, or `changed` of its record. */

@@ -128,9 +128,9 @@ export class DigestBuilder {
   }
 
   /** Adds the cell at `at`, which must be the newest of its key. `hash` is the key's `keyHash`. */
-  add(cell: Buffer, at: number, hash: number): void {
+  add(cell: Buffer, at: number, hash: number, provenMs: number = this.provenMs): void {
     const { cutoffMs, judgedMs, sums } = this
-    if (!countsIn(cell, at, cutoffMs, this.provenMs, judgedMs)) {
+    if (!countsIn(cell, at, cutoffMs, provenMs, judgedMs)) {
       if (stampMs(cell, at + CELL_STAMP_AT) > cutoffMs) this.above += 1
       return
     }

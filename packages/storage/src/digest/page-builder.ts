@@ -1,4 +1,5 @@
 import { CELL_STAMP_AT, stampMs } from '@cassiopeia/protocol'
+import { showsKeptFence } from '../delete-log/kept-fences'
 import { cellKeyHash } from '../memtable/key-bytes'
 import { DigestBuilder, digestLeafOf } from './digest-builder'
 import { type DigestPage, type DigestPageRequest, type DigestPart, floorMsOf } from './digest-page'
@@ -48,11 +49,14 @@ export class PageBuilder {
     this.cells += 1
     const ms = stampMs(cell, at + CELL_STAMP_AT)
     if (ms <= this.floorMs) return
+    // A fence is never purged, so a full comparison covers it below the proof too. If a replica of
+    // an earlier release leaves it out, the comparison lists some leaves, and ends as usual.
+    const provenMs = showsKeptFence(cell, at) ? 0 : this.provenMs
     if (this.listedLeaves !== undefined) {
       const isWanted = hasLeaf(this.listedLeaves, digestLeafOf(cellKeyHash(cell, at)))
-      if (isWanted && isListed(cell, at, cutoffMs, this.provenMs, judgedMs)) this.list(cell, at)
+      if (isWanted && isListed(cell, at, cutoffMs, provenMs, judgedMs)) this.list(cell, at)
     } else if (ms > cutoffMs) this.list(cell, at)
-    else this.hashes.add(cell, at, cellKeyHash(cell, at))
+    else this.hashes.add(cell, at, cellKeyHash(cell, at), provenMs)
   }
 
   /** Ends the partition, or the part of it that the page covers. */

@@ -1,5 +1,6 @@
 import type { Disk, WorkerContext } from '@cassiopeia/env'
 import { isDead } from '@cassiopeia/protocol'
+import { isKeptTombstone } from '../delete-log/kept-fences'
 import { tableName } from '../file-names'
 import { MergeIterator } from '../merge/merge-iterator'
 import { openTableFile } from '../table/table-file'
@@ -21,7 +22,8 @@ export async function runExpiryJob(job: ExpiryJob, context: WorkerContext): Prom
     try {
       await cells.seek(undefined)
       while (!cells.ended) {
-        if (isDead(cells.buffer, cells.at, job.nowMs)) return true
+        const { buffer, at } = cells
+        if (isDead(buffer, at, job.nowMs) && !isKeptTombstone(buffer, at)) return true
         if (cells.advance()) continue
         await cells.load()
         await pacer.pause()

@@ -7,6 +7,8 @@ import {
   KEY_BYTES_MAX,
   keyHash,
 } from '@cassiopeia/protocol'
+import { isKeptTombstone, standInFor } from '../delete-log/kept-fences'
+import { cellKeyHash } from '../memtable/key-bytes'
 import { SortedEntries } from '../merge/sort-entries'
 import { TableKind } from '../table/table-info'
 import type { TableWriter } from '../table/writer/table-writer'
@@ -59,11 +61,13 @@ class Flush {
     for (; !entries.ended && entries.partition < end; entries.advance()) {
       const { buffer, at } = entries
       let writer: TableWriter
-      if (isTombstone(buffer, at)) {
+      const isKept = isKeptTombstone(buffer, at)
+      if (isTombstone(buffer, at) && !isKept) {
         writer = this.tombstones ??= await output.begin(TableKind.tombstones)
       } else {
         writer = this.data ??= await output.begin(TableKind.data)
       }
+      if (isKept) await this.addStandIn(standInFor(buffer, at))
       this.add(writer)
       if (writer.wantsDrain) {
         await writer.drain()
@@ -73,6 +77,12 @@ class Flush {
     for (const writer of [this.data, this.tombstones]) {
       if (writer !== undefined) await output.finish(writer)
     }
+  }
+
+  private async addStandIn(cell: Buffer): Promise<void> {
+    this.tombstones ??= await this.output.begin(TableKind.tombstones)
+    this.tombstones.add(this.entries.partition, cellKeyHash(cell, 0), cell, 0, cell.length)
+    if (this.tombstones.wantsDrain) await this.tombstones.drain()
   }
 
   private add(writer: TableWriter): void {

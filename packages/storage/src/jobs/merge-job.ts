@@ -5,7 +5,9 @@ import {
   cellSize,
   FIRST_LOCAL_PARTITION,
   isDead,
+  isSerial,
   isTombstone,
+  keepsFence,
   keyHash,
   LOCAL_SLOTS,
 } from '@cassiopeia/protocol'
@@ -41,7 +43,7 @@ const TABLE_CELL_BYTES_MAX = 1024 * 1024 * 1024
  * 1. `MergeIterator` yields the newest version of each key of the inputs and the covers, in order.
  * 2. If that version comes from a cover, it is a tombstone, and the key's values are dropped.
  * 3. An expired cell is left out if `Purger` allows it, and otherwise goes to a delete table as a
- *    tombstone. Every other cell goes to a data table.
+ *    tombstone, unless it keeps a fence. Every other cell goes to a data table.
  * 4. When a data table is full, it and the delete table are made durable and reported. The store
  *    then releases the inputs up to that position, so a merge needs little extra space and can be
  *    interrupted at any time.
@@ -138,9 +140,12 @@ class DataMerge {
         end += LOCAL_SLOTS
       }
       let writer: TableWriter | undefined
-      if (merge.winnerIndex < coverCount) {
+      const isCovered = merge.winnerIndex < coverCount
+      const hasEnded = !isCovered && isDead(buffer, at, nowMs)
+      const kept = hasEnded ? this.keptTombstoneOf(buffer, at) : undefined
+      if (isCovered) {
         if (merge.partition > lastPartition) break
-      } else if (isDead(buffer, at, nowMs)) {
+      } else if (hasEnded && kept === undefined) {
         // Report the full table first. Otherwise that report would count this cell's purge,
         // although the cell lies after `fullAt` and so stays in its input.
         if (this.fullAt !== undefined) await this.report(this.fullAt)
@@ -153,7 +158,8 @@ class DataMerge {
       } else {
         if (this.fullAt !== undefined) await this.report(this.fullAt)
         writer = this.data ??= await output.begin(TableKind.data)
-        if (values.concerns(buffer, at)) {
+        if (kept !== undefined) this.add(writer, kept, 0)
+        else if (values.concerns(buffer, at)) {
           await values.prepare()
           this.add(writer, values.rewrite(buffer, at), 0)
         } else this.add(writer, buffer, at)
@@ -192,6 +198,13 @@ class DataMerge {
     const { last } = this.parts.keptTables[this.keptPassed]!
     this.keptPassed += 1
     if (this.data !== undefined) await this.report(last)
+  }
+
+  /** Returns the tombstone for a dead cell, if it stays in a data table: see `kept-fences.ts`. */
+  private keptTombstoneOf(cell: Buffer, at: number): Buffer | undefined {
+    if (!isSerial(cell, at)) return undefined
+    const tombstone = this.parts.values.tombstoneOf(cell, at)
+    return keepsFence(tombstone, 0) ? tombstone : undefined
   }
 
   private addTombstone(writer: TableWriter, buffer: Buffer, at: number): void {

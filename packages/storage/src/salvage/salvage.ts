@@ -9,6 +9,7 @@ import {
 } from '@cassiopeia/protocol'
 import { decodeSegmentHeader, SEGMENT_HEADER_BYTES } from '../commit-log/format'
 import { groupDisjoint } from '../compaction/tiers'
+import { isKeptTombstone } from '../delete-log/kept-fences'
 import { segmentName, tableName } from '../file-names'
 import { linkOrCopy, removeIfThere, syncDirectory } from '../file-operations'
 import { JobOutput } from '../jobs/job-output'
@@ -299,7 +300,8 @@ class Salvage {
     for (const kind of [TableKind.data, TableKind.tombstones]) {
       let writer: TableWriter | undefined
       for (const { partition, cell: stored } of cells) {
-        if (isTombstone(stored, 0) !== (kind === TableKind.tombstones)) continue
+        const isDelete = isTombstone(stored, 0) && !isKeptTombstone(stored, 0)
+        if (isDelete !== (kind === TableKind.tombstones)) continue
         const cell = isReference(stored, 0) ? await this.resolve(stored, false) : stored
         if (cell === undefined) throw new Error('a value could be read only once')
         const key = cellKey(cell, 0)

@@ -16,6 +16,7 @@ import {
   isLocked,
   isTombstone,
   type KeyPromise,
+  keepsFence,
   keyHash,
   type RepairApplied,
   type RepairApply,
@@ -286,7 +287,8 @@ export class LocalRepairPeer implements RepairPeer {
       // only to hide an older version. Storing it is as harmless as storing a tombstone, so it does
       // not matter if the proof advances during this read.
       const hasExpired = !isTombstone(cell, 0) && isExpired(cell, 0, wallMs())
-      if (hasExpired && (await this.read(partition, cellKey(cell, 0))) === undefined) return false
+      const isNeedless = hasExpired && !keepsFence(cell, 0)
+      if (isNeedless && (await this.read(partition, cellKey(cell, 0))) === undefined) return false
       const outcome = await outcomeOf((sink) =>
         local.restore(cell, partition, hash, sink, passesPromises === true),
       )

@@ -25,7 +25,8 @@ import {
  * Rejected: when a session ends, giving each tombstone the stamp of the value that it deletes.
  * Watches and mirrors, also those of released SDKs, expect a change to have a recent stamp.
  *
- * `hasOwners` says whether the cluster has `FeatureLevel.leaseOwners`.
+ * `hasOwners` says whether the cluster has `FeatureLevel.leaseOwners`. Tombstones get the owner
+ * 'lease' in any case, so that they can be purged (`keepsFence`).
  */
 export const FenceRules = {
   /**
@@ -52,8 +53,8 @@ export const FenceRules = {
     { hasOwners, isRewrite }: { readonly hasOwners: boolean; readonly isRewrite: boolean },
   ): Effect {
     if (keyState.fence > fence) return { result: false }
-    if (!hasOwners) return { next, fence, result: true }
-    return { next, fence, ...(next && { owner: 'lease' }), yields: isRewrite, result: true }
+    if (!hasOwners && next !== null) return { next, fence, result: true }
+    return { next, fence, owner: 'lease', yields: hasOwners && isRewrite, result: true }
   },
 
   /**
@@ -99,9 +100,9 @@ export const FenceRules = {
    */
   end(keyState: KeyState, fence: Moment, hasOwners: boolean): Effect {
     const ended = FenceRules.afterEnd(fence)
-    if (keyState.value === undefined) return { fence: ended, result: false }
+    if (keyState.value === undefined) return { fence: ended, owner: 'lease', result: false }
     if (keyState.fence !== fence || !isLeased(keyState, [fence])) return { result: false }
-    return { next: null, fence: ended, yields: hasOwners, result: true }
+    return { next: null, fence: ended, owner: 'lease', yields: hasOwners, result: true }
   },
 }
 

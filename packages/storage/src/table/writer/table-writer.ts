@@ -10,6 +10,7 @@ import {
   compareStamps,
   EXPIRY_MS_MAX,
   invariant,
+  isTombstone,
   STAMP_BYTES,
   STAMP_MS_MAX,
   stampMs,
@@ -188,7 +189,8 @@ export class TableWriter implements FrameOutput {
     this.lastPartition = partition
     const wholeBytes = isReference(cell, at) ? this.noteUse(cell, at) : size
     const valueBytes = wholeBytes - (keyEnd - at)
-    if (valueBytes >= LARGE_VALUE_BYTES && (cellFlags(cell, at) & CellFlag.expires) !== 0) {
+    const isLarge = valueBytes >= LARGE_VALUE_BYTES && !isTombstone(cell, at)
+    if (isLarge && (cellFlags(cell, at) & CellFlag.expires) !== 0) {
       const second = Math.ceil(cellExpiryMs(cell, at) / 1_000)
       this.expiringBytes.set(second, (this.expiringBytes.get(second) ?? 0) + valueBytes)
     }
@@ -302,9 +304,11 @@ export class TableWriter implements FrameOutput {
       cell.copy(this.maxStamp, 0, stampAt, stampAt + STAMP_BYTES)
       this.maxMs = ms
     }
-    const expiryMs = cellExpiryMs(cell, at)
+    // A tombstone in a data table stays, so its expiry must not cause merges.
+    const stays = isTombstone(cell, at) && this.table.kind === TableKind.data
+    const expiryMs = stays ? 0 : cellExpiryMs(cell, at)
     this.times.add(ms, expiryMs, expiryMs)
-    if ((cellFlags(cell, at) & CellFlag.expires) !== 0) this.expiries.push(expiryMs)
+    if (!stays && (cellFlags(cell, at) & CellFlag.expires) !== 0) this.expiries.push(expiryMs)
     if (this.settings.filterBitsPerKey > 0) this.hashes.push(hash)
   }
 
