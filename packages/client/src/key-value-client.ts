@@ -658,22 +658,23 @@ export abstract class KeyValueClient {
     options: Options | undefined,
     kind: keyof typeof OptionNames,
     callWith: (item: I, terms: Options | undefined) => Promise<T>,
-    writtenKey?: (item: I) => Key,
+    keyOf = (item: I) => item as Key,
   ): Promise<T[]> {
     if (options !== undefined) checkNames(options, OptionNames[kind])
     const terms = copyOptions(options)
     const call = (item: I) => callWith(item, terms)
     const { caller, session, windowSize } = this.core
-    const limits = { window: windowSize, isFull: () => session.isFull, isRead: !writtenKey }
+    const isRead = kind === 'value'
+    const limits = { window: windowSize, isFull: () => session.isFull, isRead }
     const all = check(items)
-    const order = writtenKey && {
-      deferred: session.deferredWrites,
-      laneOf: (item: I) => caller.laneOf(encodeKey(writtenKey(item))),
+    const order = {
+      deferred: session.deferredCalls,
+      keyIdOf: (item: I) => caller.keyIdOf(encodeKey(keyOf(item))),
     }
     const traced = caller.tracing?.bind(call, all.length) ?? call
     const { calls } = session
     const resumed = (item: I) => calls.resume(() => traced(item))
-    return calls.run(order ? 'write' : 'other', () => runAll(all, limits, resumed, order))
+    return calls.run(isRead ? 'other' : 'write', () => runAll(all, limits, resumed, order))
   }
 }
 

@@ -1,5 +1,5 @@
 import { ConnectionPool } from '../../../packages/client/src/connection/connection-pool'
-import { DeferredWrites } from '../../../packages/client/src/dispatch/order/deferred-writes'
+import { DeferredCalls } from '../../../packages/client/src/dispatch/order/deferred-calls'
 import { KeyOrder } from '../../../packages/client/src/dispatch/order/key-order'
 import { Coordination } from '../../../packages/kv/src/replication/coordinator/coordination'
 import { Coordinator } from '../../../packages/kv/src/replication/coordinator/coordinator'
@@ -40,7 +40,7 @@ export const WRITE_BUGS: readonly PlantedBug[] = [
     rig: 'tests',
     suites: ['test/sim/scenarios/call-order'],
     tests: 'long batch',
-    plant: () => replace(DeferredWrites, 'begin', () => () => {}),
+    plant: () => replace(DeferredCalls, 'beginBefore', () => () => {}),
   },
   {
     name: 'a write is acknowledged one replica early',

@@ -9,7 +9,7 @@ import {
 import type { CallOptions } from '../call-options'
 import { AbortListeners } from '../dispatch/abort-listeners'
 import type { CallDeadline } from '../dispatch/call-deadline'
-import { GIVEN_UP, type Hold } from '../dispatch/order/lane'
+import { GIVEN_UP, type Hold } from '../dispatch/order/places'
 import { ATTEMPT_MIN_MS } from '../dispatch/retry-policy'
 import { overloadedError } from '../failures'
 import type { ClientPorts } from '../options'

@@ -3,7 +3,7 @@ import { CassioError, hideFields } from '@cassiopeia/protocol'
 import type { WaitPorts } from '../coordination/waiting'
 import { AbortListeners } from '../dispatch/abort-listeners'
 import { Dispatcher } from '../dispatch/dispatcher'
-import { DeferredWrites } from '../dispatch/order/deferred-writes'
+import { DeferredCalls } from '../dispatch/order/deferred-calls'
 import { Listeners } from '../events'
 import { type ClientPorts, type ClientSettings, completeAddress } from '../options'
 import type { ClusterView } from './cluster-view'
@@ -35,7 +35,7 @@ export interface Holding {
  * 5. Close the connections, once the last request has ended.
  */
 export class Session {
-  readonly deferredWrites = new DeferredWrites()
+  readonly deferredCalls = new DeferredCalls()
   /** The promise of the latest `connect`; undefined if that call failed. */
   connecting: Promise<void> | undefined
   readonly listeners: Listeners
@@ -250,7 +250,7 @@ export class Session {
 
   private build(): Link {
     const { ports, settings, listeners } = this
-    const dispatcher = new Dispatcher(settings, ports, this.deferredWrites, () => maps.refresh())
+    const dispatcher = new Dispatcher(settings, ports, this.deferredCalls, () => maps.refresh())
     const { datacenter, failover = [] } = settings
     const datacenters = datacenter === undefined ? [] : [datacenter, ...failover]
     const maps = new MapRefresher(dispatcher, ports, datacenters)

@@ -51,6 +51,14 @@ export const AnswerShape = Object.freeze({
 })
 export type AnswerShape = (typeof AnswerShape)[keyof typeof AnswerShape]
 
+export function isStoredShape(shape: AnswerShape): boolean {
+  return shape === AnswerShape.storedValue || shape === AnswerShape.storedEntry
+}
+
+export function isEntryShape(shape: AnswerShape): boolean {
+  return shape === AnswerShape.entry || shape === AnswerShape.storedEntry
+}
+
 /** The result of a successful write. */
 export interface WriteReceipt {
   /** The write's stamp, which orders the versions of a key: MILLISECONDS-COUNTER-TAG. */
@@ -161,15 +169,13 @@ function checkFound(key: Buffer, buffer: Buffer, at: number, to: number): void {
   if (!isSame) throw protocolError('the answer is about another key')
 }
 
-function readFound(shape: AnswerShape, cell: Buffer, at: number): unknown {
+export function readFound(shape: AnswerShape, cell: Buffer, at: number): unknown {
   const isGone = isTombstone(cell, at)
   if (shape === AnswerShape.presence) return !isGone
   if (isGone) return undefined
   if (shape === AnswerShape.cell) return Buffer.from(cell.subarray(at, at + cellSize(cell, at)))
-  const isStored = shape === AnswerShape.storedValue || shape === AnswerShape.storedEntry
-  const read = isStored ? readStored : readValue
-  const isEntry = shape === AnswerShape.entry || shape === AnswerShape.storedEntry
-  return isEntry ? readEntry(cell, at, read) : read(cell, at)
+  const read = isStoredShape(shape) ? readStored : readValue
+  return isEntryShape(shape) ? readEntry(cell, at, read) : read(cell, at)
 }
 
 /**

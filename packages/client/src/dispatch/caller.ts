@@ -17,9 +17,9 @@ import { encodeKey, type Key } from '../keys/keys'
 import type { CallSettings } from '../options'
 import type { CallTracing } from '../tracing/call-tracing'
 import { AnswerShape, type WriteReceipt } from './answers'
-import type { Submission } from './dispatcher'
-import { laneId } from './order/key-use'
-import { CLAIMED, type Hold } from './order/lane'
+import { keyId } from './order/key-ids'
+import { CLAIMED, type Hold } from './order/places'
+import type { Submission } from './submission'
 
 /** The settings of a keyspace. The default keyspace has no id. */
 export type KeyspaceTerms = Pick<Keyspace, 'replicationFactor'> & Partial<Keyspace>
@@ -81,8 +81,8 @@ export class Caller {
     return this.session.view().map
   }
 
-  laneOf(key: Buffer): number {
-    return laneId(keyHash(key, 0, key.length), this.keyspaceName)
+  keyIdOf(key: Buffer): number {
+    return keyId(keyHash(key, 0, key.length), this.keyspaceName)
   }
 
   read<T>(

@@ -1,6 +1,6 @@
 import { forEachLimited } from '@cassiopeia/env'
 import { CassioError, type ErrorDetails, errorToWire, type NodeCause } from '@cassiopeia/protocol'
-import type { DeferredWrites, WriteBatch } from '../dispatch/order/deferred-writes'
+import type { CallBatch, DeferredCalls } from '../dispatch/order/deferred-calls'
 
 type Settled<T> = { readonly value: T } | { readonly error: unknown }
 
@@ -20,7 +20,7 @@ export interface BatchLimits {
  * Runs `call` for each item, as many at a time as the limits allow, and always at least one. After
  * a failure it begins no more items and waits for those in flight, so that the error covers all of
  * them.
- * @param order For writes, which later calls on their keys must not overtake.
+ * @param order For calls that later calls on their keys must not overtake.
  * @returns the results in the order of the items.
  * @throws an error like the first failure, whose message says which item that was, how many failed
  *   and how many were not begun. If there was only one item, the failure itself.
@@ -29,7 +29,7 @@ export async function runAll<I, T>(
   items: readonly I[],
   limits: BatchLimits,
   call: (item: I) => Promise<T>,
-  order?: { readonly deferred: DeferredWrites; laneOf(item: I): number },
+  order?: { readonly deferred: DeferredCalls; keyIdOf(item: I): number },
 ): Promise<T[]> {
   const settled: Settled<T>[] = new Array(items.length)
   const begun = new Uint8Array(items.length)
@@ -37,11 +37,13 @@ export async function runAll<I, T>(
   let inFlight = 0
   let hasFailed = false
   await new Promise<void>((resolve) => {
-    const batch: WriteBatch = {
+    const batch: CallBatch = {
+      size: items.length,
+      isRead: limits.isRead === true,
       *rest() {
         for (let index = next; index < items.length; index++) {
           try {
-            yield [order!.laneOf(items[index]!), index]
+            yield [order!.keyIdOf(items[index]!), index]
           } catch {
             // The item's own call reports its wrong key.
           }
@@ -64,7 +66,8 @@ export async function runAll<I, T>(
       begun[index] = 1
       const item = items[index]!
       try {
-        settled[index] = { value: await (order?.deferred.callAs(batch, call, item) ?? call(item)) }
+        const called = order?.deferred.callAs(first + index, call, item) ?? call(item)
+        settled[index] = { value: await called }
       } catch (error) {
         settled[index] = { error }
         hasFailed = true
@@ -72,7 +75,7 @@ export async function runAll<I, T>(
       inFlight -= 1
       startMore()
     }
-    order?.deferred.add(batch)
+    const first = order?.deferred.add(batch) ?? 0
     startMore()
   })
   if (hasFailed) throw batchError(settled, limits.isRead === true)

@@ -4,7 +4,7 @@ import type { KeyLocation } from '../connection/cluster-view'
 import type { Body } from '../connection/request'
 import { AnswerShape } from '../dispatch/answers'
 import { Caller } from '../dispatch/caller'
-import type { Submission } from '../dispatch/dispatcher'
+import type { Submission } from '../dispatch/submission'
 import { KeyspaceBinding, routingHash } from './keyspace-binding'
 import { cellsWithoutKeyspace, KEYED_CALLS, wholeKey } from './keyspace-requests'
 

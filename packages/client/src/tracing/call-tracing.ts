@@ -5,7 +5,8 @@ import {
   type SerialParams,
 } from '@cassiopeia/protocol'
 import type { Body } from '../connection/request'
-import type { Dispatcher, Submission } from '../dispatch/dispatcher'
+import type { Dispatcher } from '../dispatch/dispatcher'
+import type { Submission } from '../dispatch/submission'
 import { CallTrace } from './call-trace'
 import type { ClientTracer } from './tracer'
 

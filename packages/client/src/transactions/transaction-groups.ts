@@ -22,9 +22,10 @@ import type { CallOptions } from '../call-options'
 import { pauseLength } from '../dispatch/retry-policy'
 import { Withdrawal } from '../dispatch/withdrawal'
 import type { CallTracing } from '../tracing/call-tracing'
-import { type FoundKey, type Run, runOnce, type TransactionBody } from './draft'
+import { type FindKey, type FoundKey, type Run, runOnce, type TransactionBody } from './draft'
 import { GroupDraft } from './group-draft'
 import { GROUP_MAX, type Group, GroupScheduler } from './group-order'
+import type { KeyClaims } from './key-claims'
 import { SharedReads } from './shared-reads'
 import { type JobPorts, TransactionJob } from './transaction-job'
 
@@ -140,10 +141,12 @@ export class TransactionGroups {
     body: TransactionBody<Result>,
     timeoutMs: number,
     signal: AbortSignal | undefined,
+    claims?: KeyClaims,
   ): Promise<Result> {
     const endMs = this.nowMs + timeoutMs
     const job = new TransactionJob<Result>(body, endMs, timeoutMs, signal, this.ports)
     job.trace = this.ports.tracing?.take()
+    job.claims = claims
     if (!job.isOver) void this.runOutsideGroup(job as TransactionJob)
     return job.done
   }
@@ -154,11 +157,23 @@ export class TransactionGroups {
 
   private async runOutsideGroup(job: TransactionJob): Promise<void> {
     try {
-      const run = await runOnce(job.body, (key, name) => this.read(job, key, name), this.ports)
+      const run = await this.runInOrder(job, (key, name) => this.read(job, key, name))
       this.offer(job, run)
     } catch (error) {
       job.reject(error)
     }
+  }
+
+  /** Runs a function once, after the client's earlier calls on the keys that it touches. */
+  private async runInOrder(job: TransactionJob, find: FindKey): Promise<Run<unknown>> {
+    const findInOrder: FindKey = (key, name) => {
+      const readable = job.claims?.untilReadable(key, name)
+      return readable ? job.untilOver(readable).then(() => find(key, name)) : find(key, name)
+    }
+    const run = await runOnce(job.body, findInOrder, this.ports)
+    const writable = job.claims?.untilWritable(run.keys)
+    if (writable !== undefined) await job.untilOver(writable)
+    return run
   }
 
   private async read(job: TransactionJob, key: Buffer, name: string): Promise<FoundKey> {
@@ -295,7 +310,7 @@ export class TransactionGroups {
       if (isLeftBehind) return this.read(job, key, name)
       return draft.find(name) ?? job.untilOver(read(key, name))
     }
-    const running = runOnce(job.body, find, this.ports)
+    const running = this.runInOrder(job, find)
     try {
       const run = await within(
         this.ports.timers,
@@ -379,7 +394,7 @@ export class TransactionGroups {
       return { stamp: undefined, stored: values.get(name) ?? undefined }
     }
     try {
-      const run = await runOnce(job.body, find, this.ports)
+      const run = await this.runInOrder(job, find)
       const isFinal = [...run.keys].every(
         ([name, { next }]) => values.has(name) && next === undefined,
       )

@@ -7,6 +7,7 @@ import type { CallTrace } from '../tracing/call-trace'
 import type { Run, TransactionBody } from './draft'
 import { bytesOf } from './group-draft'
 import type { KeyUse, Schedulable } from './group-order'
+import type { KeyClaims } from './key-claims'
 
 const NOTHING: KeyUse = { reads: new Set(), writes: new Set(), bytes: 0 }
 /**
@@ -35,6 +36,7 @@ export class TransactionJob<Result = unknown> implements Schedulable {
   /** Takes back the commit in flight, if the caller aborts. */
   withdrawal: Withdrawal | undefined
   trace: CallTrace | undefined
+  claims: KeyClaims | undefined
   /** The error with which the job has ended, after a timeout or an abort. */
   private reason: CassioError | undefined
   private readonly reads = new Set<(reason: CassioError) => void>()
@@ -67,7 +69,7 @@ export class TransactionJob<Result = unknown> implements Schedulable {
     else if (signal !== undefined) aborts.add(signal, abort)
   }
 
-  /** Waits for a read. @throws CassioError if the read fails, or on a timeout or an abort. */
+  /** Waits for a read or a claim. @throws CassioError if it fails, or on a timeout or an abort. */
   untilOver<Found>(read: Promise<Found>): Promise<Found> {
     return new Promise((resolve, reject) => {
       const end = (reason: CassioError) => reject(reason)
@@ -104,7 +106,7 @@ export class TransactionJob<Result = unknown> implements Schedulable {
     const why =
       this.losses > 0
         ? `other clients have changed its keys ${times}`
-        : 'it waited for its function, or for other transactions of this client on the same keys'
+        : 'it waited for its function, or for other calls of this client on the same keys'
     const applied = this.mayBeApplied ? 'unknown' : 'none'
     return new CassioError('CASSIO_TIMEOUT', `the transaction's time is up: ${why}`, { applied })
   }

@@ -3,7 +3,7 @@ import { CassioError, type TransactionAnswer, type TransactionParams } from '@ca
 import type { AtomicCalls } from '../atomic/atomic-calls'
 import { type CallOptions, checkNames, OptionNames, signalOf, timeoutOf } from '../call-options'
 import type { Caller } from '../dispatch/caller'
-import { CLAIMED } from '../dispatch/order/lane'
+import { CLAIMED } from '../dispatch/order/places'
 import { ANY_NODE } from '../dispatch/routing-policy'
 import { explainUnsupported } from '../failures'
 import type { Transaction } from './draft'
@@ -44,15 +44,16 @@ export class TransactionCalls {
     const { clock } = session.ports
     const endMs = clock.monotonicMs() + timeoutMs
     const leftMs = () => Math.max(1, Math.ceil(endMs - clock.monotonicMs()))
+    const number = session.deferredCalls.nextNumber()
     for (let limitMs = timeoutMs; ; limitMs = leftMs()) {
       const scope = new TransactionScope(() => dispatcher().view)
       const scoped = bindContext((whole: Transaction) => {
         const result = body(scope.open(whole, keyspace))
         return result instanceof Promise ? result.then((value) => scope.checked(value)) : result
       })
-      const claims = new KeyClaims(() => dispatcher().order, clock)
+      const claims = new KeyClaims(number, () => dispatcher().order, clock)
       try {
-        return await this.groups.run((draft) => claims.run(scoped, draft), limitMs, signal)
+        return await this.groups.run((draft) => claims.run(scoped, draft), limitMs, signal, claims)
       } catch (error) {
         if (!scope.usesKeyspaces || !lacksKeyspace(error)) throw error
         if (!scope.isOutdated) await maps().fetchLatest(leftMs(), signal)

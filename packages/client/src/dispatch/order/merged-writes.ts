@@ -1,4 +1,5 @@
 import {
+  ABSOLUTE_EXPIRY_FLAG,
   CassioError,
   CellFlag,
   cellFlags,
@@ -8,17 +9,18 @@ import {
   type TouchParams,
 } from '@cassiopeia/protocol'
 import type { Body } from '../../connection/request'
-import type { WriteReceipt } from '../answers'
+import { AnswerShape, type Entry, isEntryShape, readFound, type WriteReceipt } from '../answers'
 import type { Operation } from '../operation'
 
 /**
- * Merges consecutive plain writes of a key, or consecutive touches: only the last is sent, and each
- * call's answer is derived from its answer. Pure.
+ * Says which plain writes or touches of a key can be merged, and derives the answer of each call
+ * from that of the last: see `WriteGroups`. Pure.
  */
 
 const TAG_DIGITS = 16
 /** The up to 64 operations of a Paxos round have consecutive tags, which `lowered` must skip. */
 const TAG_STEP = 64
+const FIXED_EXPIRY = CellFlag.expires | ABSOLUTE_EXPIRY_FLAG
 
 /** Whether a later call of the same kind leaves no trace of this one. */
 export function isReplaceable(body: Body): boolean {
@@ -33,7 +35,6 @@ export function isDelete({ body }: Operation): boolean {
 
 export function haveEqualTerms(one: Operation, other: Operation): boolean {
   return (
-    one.body.type === other.body.type &&
     levelOf(one) === levelOf(other) &&
     one.limit === other.limit &&
     one.binding?.name === other.binding?.name &&
@@ -54,10 +55,36 @@ export function answerFor(member: Operation, later: number, merged: unknown): un
   return { stamp: lowered(stamp, later), acknowledged, required, superseded }
 }
 
-/** A member's copy of an error. It lacks the stamp, which belongs to the last member's value. */
-export function errorFor(error: CassioError): CassioError {
+/** Whether a read that directly follows `write` can be answered from the write's value. */
+export function answersRead(write: Operation, read: Operation): boolean {
+  const { body } = write
+  if (body.type !== MessageType.PUT || read.body.type !== MessageType.GET) return false
+  const flags = cellFlags(body.bytes, 0)
+  // Only the node knows when a value expires, and whether a fixed expiry has passed.
+  const mayExpire = (flags & CellFlag.expires) !== 0 || write.binding !== undefined
+  if (isEntryShape(read.shape) ? mayExpire : (flags & FIXED_EXPIRY) === FIXED_EXPIRY) return false
+  return read.shape !== AnswerShape.cell && haveEqualTerms(write, read)
+}
+
+/** The answer to a read for which `answersRead` holds; a rejected promise if it is undecodable. */
+export function valueFor({ shape }: Operation, { body }: Operation, receipt: unknown): unknown {
+  try {
+    const found = readFound(shape, (body as { readonly bytes: Buffer }).bytes, 0)
+    if (found === undefined || !isEntryShape(shape)) return found
+    return { ...(found as Entry), stamp: (receipt as WriteReceipt).stamp }
+  } catch (error) {
+    return Promise.reject(error)
+  }
+}
+
+/**
+ * The copy of an error for a call that was merged or chained. It lacks the stamp, which belongs to
+ * the last member's value.
+ */
+export function errorFor(member: Operation, error: CassioError): CassioError {
   const { code, message, stamp, ...details } = errorToWire(error)
-  return new CassioError(code, message, details, { cause: error.cause })
+  const applied = (member.plain ?? member).body.type === MessageType.GET ? 'none' : error.applied
+  return new CassioError(code, message, { ...details, applied }, { cause: error.cause })
 }
 
 export function hasTimestamp(body: Body): boolean {

@@ -92,16 +92,14 @@ describe('own timestamp: the promised round never comes', () => {
     })
   })
 
-  test.each([0, 2])('%i reads follow, then a later timestamp: it takes effect', async (count) => {
+  test("the client's next write has a later timestamp: it takes effect", async () => {
     await withCluster({ nodes: 3, seed: 1, node: { partitionBits: 10 } }, async (cluster) => {
       const client = await connectClient(cluster)
       const timestamp = await promiseRound(cluster)
       const late = client.set('k', 'late', { timestamp })
-      const reads = Array.from({ length: count }, () => client.get('k'))
       const next = client.set('k', 'next', { timestamp: timestamp + 100 })
       const receipts = await cluster.run(Promise.all([late, next]))
       expect(receipts.map(({ superseded }) => superseded)).toEqual([true, false])
-      await cluster.run(Promise.all(reads))
       expect(await cluster.run(client.get('k'))).toBe('next')
       await cluster.run(client.disconnect())
     })

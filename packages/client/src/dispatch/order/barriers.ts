@@ -1,0 +1,35 @@
+import type { Random } from '@cassiopeia/env'
+import type { Operation } from '../operation'
+import { barrierRequest } from '../operation-name'
+import type { Submission } from '../submission'
+import type { KeyState } from './key-queue'
+
+interface BarrierSender {
+  readonly pool: { stampFloor(nowMs: number): number }
+  submit(submission: Submission): Promise<unknown>
+}
+
+/**
+ * A touch or a commit cannot carry a floor. So after a plain write with an unknown outcome, a
+ * *barrier* first rewrites the key unchanged, with a stamp above the floor.
+ *
+ * The barriers get half of the write's time. They need a quorum and the grant to read, and the
+ * promise resolves even if they fail.
+ */
+export async function sendBarriers(
+  keys: readonly (readonly [Buffer, KeyState])[],
+  write: Operation,
+  sender: BarrierSender,
+  random: Random,
+  nowMs: number,
+): Promise<void> {
+  const { hash, shape, signal, target, binding, deadlineMs } = write
+  const terms = { hash, shape, signal, target, level: 0, timeoutMs: (deadlineMs - nowMs) / 2 }
+  const sent = keys.map(async ([key, state]) => {
+    state.floorMs ||= sender.pool.stampFloor(nowMs)
+    const body = barrierRequest(key, state.floorMs, random)
+    await sender.submit({ ...terms, body, ...(binding && { binding: binding.copyFor(body) }) })
+    if (!write.isDone) state.needsBarrier = false
+  })
+  await Promise.allSettled(sent)
+}
