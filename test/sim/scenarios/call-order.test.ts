@@ -52,6 +52,145 @@ scenario('a long batch: later calls follow the writes that it has not begun', as
   await Promise.all([first, second])
 })
 
+scenario('a read is not awaited: it sees no later call of any kind', async () => {
+  const later = [
+    (key: string) => client.del(key),
+    (key: string) => client.set(key, 2, { consistency: 'ONE' }),
+    (key: string) =>
+      client.set(key, 2, { timestamp: Math.ceil(cluster.clientPorts().clock.wallMs()) }),
+    (key: string) => client.increment(key),
+    (key: string) => client.update(key, () => 2),
+    (key: string) => client.transaction((t) => t.set(key, 2)),
+  ]
+  const keys = range(200).map((i) => `seen:${i}`)
+  await client.setMany(keys.map((key) => [key, 1]))
+  const seen = range(60).map(async (i) => {
+    const [value] = await Promise.all([client.get(keys[i]!), later[i % later.length]!(keys[i]!)])
+    return value
+  })
+  expect(new Set(await Promise.all(seen))).toEqual(new Set([1]))
+  await client.setMany(keys.map((key) => [key, 1]))
+  const [values] = await Promise.all([client.getMany(keys), client.delMany([...keys].reverse())])
+  expect(new Set(values)).toEqual(new Set([1]))
+})
+
+scenario(
+  'reads between the writes of a burst: each sees the write before it, quickly',
+  async () => {
+    await client.keyspaces.create('between')
+    const options = { timeoutMs: 500 }
+    const turns = (calls: (i: number) => Promise<unknown>[]) =>
+      Promise.all(range(150).map((i) => Promise.all(calls(i))))
+    for (const each of [client, client.keyspace('between')]) {
+      const merged = await turns((i) => [
+        each.set('between', { i }, options),
+        each.get('between', options),
+        each.del('between', options),
+        each.has('between', options),
+      ])
+      expect(merged.map(([, value, , has]) => [value, has])).toEqual(
+        range(150).map((i) => [{ i }, false]),
+      )
+      const chained = await turns(() => [
+        each.increment('between', 1, options),
+        each.getEntry('between', options),
+      ])
+      expect(chained).toMatchObject(range(150).map((i) => [i + 1, { value: i + 1 }]))
+    }
+    const entries = await turns((i) => [client.set('entry', i), client.getEntry('entry', options)])
+    for (const [i, [receipt, entry]] of entries.entries())
+      expect(entry).toEqual({ value: i, stamp: (receipt as { stamp: string }).stamp })
+    const hash = client.hashAt('fields')
+    const fields = await turns((i) => [
+      hash.set(`f${i % 50}`, `v${i}`),
+      hash.get(`f${i % 50}`, options),
+    ])
+    expect(fields.map(([, value]) => value)).toEqual(range(150).map((i) => `v${i}`))
+  },
+)
+
+scenario('merged writes are refused: the reads between them get the stored value', async () => {
+  await client.set('refused', 'stored')
+  const aborter = new AbortController()
+  const { signal } = aborter
+  const first = client.get('refused')
+  const calls = [
+    client.set('refused', 1, { signal }),
+    client.get('refused'),
+    client.set('refused', 2, { signal }),
+  ]
+  void first.then(() => aborter.abort())
+  const ended = await Promise.allSettled(calls)
+  expect(ended).toMatchObject([
+    { reason: { applied: 'none' } },
+    { value: 'stored' },
+    { reason: { applied: 'none' } },
+  ])
+})
+
+scenario('transactions and other calls alternate: each builds on the one before', async () => {
+  const double = () =>
+    client.transaction(async (t) => t.set('turn', 2 * (await t.get<number>('turn'))!))
+  const calls = range(5).flatMap(() => [client.increment('turn'), double(), client.get('turn')])
+  const seen = (await Promise.all(calls)).filter((_, i) => i % 3 === 2)
+  expect(seen).toEqual([2, 6, 14, 30, 62])
+})
+
+scenario(
+  'transactions touch two keys in opposite orders, between writes: no deadlock',
+  async () => {
+    const options = { timeoutMs: 900 }
+    const move = (from: string, to: string) =>
+      client.transaction(async (t) => {
+        t.set(from, ((await t.get<number>(from)) ?? 0) - 1)
+        t.set(to, ((await t.get<number>(to)) ?? 0) + 1)
+      }, options)
+    const both = () => ['left', 'right'].map((key) => client.increment(key, 1, options))
+    await Promise.all(
+      range(3).flatMap(() => [move('left', 'right'), ...both(), move('right', 'left'), ...both()]),
+    )
+    expect(await client.getMany(['left', 'right'])).toEqual([6, 6])
+  },
+)
+
+scenario(
+  'many transactions only read a key: reads of it do not wait for their commits',
+  async () => {
+    const options = { timeoutMs: 300 }
+    await client.set('price', 7)
+    const calls = range(100).flatMap((i) => [
+      client.transaction(async (t) => t.set(`order:${i}`, await t.get('price')), options),
+      client.get('price', options),
+    ])
+    await Promise.all(calls)
+    expect(await client.get('order:99')).toBe(7)
+  },
+)
+
+scenario('a transaction is aborted in a shared commit: the next write stays', async () => {
+  const outcomes = new Set<string>()
+  for (const i of range(6)) {
+    const [key, aborter] = [`shared:${i}`, new AbortController()]
+    const write = (value: string, signal?: AbortSignal) =>
+      client.transaction((t) => t.set(key, value), { signal })
+    const first = write('first')
+    const others = [
+      write('other'),
+      write('aborted', aborter.signal).catch((e) => outcomes.add(e.applied)),
+    ]
+    await first
+    cluster.pause(i % 3)
+    await sleep(2)
+    aborter.abort()
+    void sleep(1_500).then(() => cluster.resume(i % 3))
+    await client.set(key, 'next')
+    await Promise.all(others)
+    await sleep(12_000)
+    expect(await client.get(key)).toBe('next')
+  }
+  expect(outcomes).toContain('unknown')
+})
+
 scenario('a write is aborted at a stalled node: the next write stays', async () => {
   // In about one of six turns, only the first write goes to the paused node.
   for (const i of range(72)) {
