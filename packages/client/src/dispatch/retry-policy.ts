@@ -144,11 +144,11 @@ export function atomicAttemptMs(leftMs: number, attemptTimeoutMs: number, usualM
 
 /**
  * How long to pause before the next request.
- * @param round 0 for the first pause of a request.
+ * @param earlier How many pauses of the call came before.
  * @param unit A random number in [0, 1).
  */
-export function pauseLength(round: number, unit: number): number {
-  return jitteredBackoffMs(round, PAUSE_MIN_MS, PAUSE_MAX_MS, unit)
+export function pauseLength(earlier: number, unit: number): number {
+  return jitteredBackoffMs(earlier, PAUSE_MIN_MS, PAUSE_MAX_MS, unit)
 }
 
 /** How long a call may queue behind a backlog in `Admission` before it is refused. */

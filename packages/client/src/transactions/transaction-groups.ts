@@ -189,7 +189,7 @@ export class TransactionGroups {
   private async find(key: Buffer, name: string, endMs: number): Promise<FoundKey> {
     const { timers, random } = this.ports
     let shortage: CassioError | undefined
-    for (let round = 0; ; round += 1) {
+    for (let pauses = 0; ; pauses += 1) {
       try {
         return await this.reads.find(key, name, endMs)
       } catch (error) {
@@ -200,7 +200,7 @@ export class TransactionGroups {
         if (!isAway || !isOfKind(error.code, 'replicas')) throw error
         shortage = error
       }
-      const pauseMs = pauseLength(round, random.unit())
+      const pauseMs = pauseLength(pauses, random.unit())
       if (this.nowMs + pauseMs >= endMs) throw shortage
       await sleep(timers, pauseMs)
     }

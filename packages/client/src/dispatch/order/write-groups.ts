@@ -149,7 +149,10 @@ export class WriteGroups {
     carrier.traces =
       last.traces &&
       [...new Set(members.flatMap(({ traces }) => traces ?? []))].slice(0, REQUEST_TRACES_MAX)
-    for (const member of members) member.carrier = carrier
+    for (const member of members) {
+      member.carrier = carrier
+      member.state = 'merged'
+    }
     return carrier
   }
 
@@ -187,6 +190,7 @@ export class WriteGroups {
     const queue = members[0]?.queue
     if (queue === undefined) return
     for (const member of members) {
+      if (!member.isDone) member.state = 'queued'
       member.carrier = undefined
       member.groupMax = groupMax
       queue.running.delete(member)
