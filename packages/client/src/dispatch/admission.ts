@@ -3,7 +3,8 @@ import { type CassioError, invariant, MessageType } from '@cassiopeia/protocol'
 import { overloadedError } from '../failures'
 import { ByteWindow } from './byte-window'
 import { isUpkeep } from './call-terms'
-import { isExempt, type Operation } from './operation'
+import { type Attempt, isExempt, type Operation } from './operation'
+import { STALL_MS } from './retry-policy'
 
 /** The most atomic operations in flight per replica. A node refuses over 256 on one connection. */
 const ATOMIC_MAX = 200
@@ -44,6 +45,10 @@ export class Admission {
   /** The least weight of a commit, if there is one node. */
   private readonly commitBytes: number
   private readonly operations: Set<Operation> | undefined
+  /** When the request of `window` that got the latest reply was sent. */
+  private repliedSentMs = Number.NEGATIVE_INFINITY
+  /** When that reply came, or `onSlowRead` last let a call through. */
+  private movedAtMs = Number.NEGATIVE_INFINITY
   private onIdle: (() => void) | undefined
 
   /**
@@ -135,6 +140,28 @@ export class Admission {
     if (operation.window === 'commits') return false
     if (operation.window === 'atomic') return this.atomicWindow.backlog > BACKLOG_MIN
     return this.window.backlog > BACKLOG_MIN && !this.window.first!.isInBurst
+  }
+
+  /** Records that a node has replied to a request, with an answer or a refusal. */
+  observeReply({ operation, sentMs }: Attempt, nowMs: number): void {
+    if (operation.window !== 'bytes') return
+    this.repliedSentMs = sentMs
+    this.movedAtMs = nowMs
+  }
+
+  /**
+   * Called for a read that has not been answered for a while. Either its node is overloaded, and
+   * the window must hold further calls back. Or the read awaits a replica that other calls may not
+   * need. Only in that case do much later requests overtake it, and it then leaves the window. If
+   * the window has stood still, one waiting call is let through to find out.
+   */
+  onSlowRead({ operation, sentMs }: Attempt, nowMs: number): void {
+    if (operation.weight === 0 || nowMs - sentMs <= STALL_MS) return
+    if (this.repliedSentMs - sentMs > STALL_MS) this.suspend(operation)
+    else if (nowMs - this.movedAtMs > STALL_MS) {
+      this.movedAtMs = nowMs
+      this.window.admitFirst()
+    }
   }
 
   /** Records the size of a read's answer. The next answers are expected to be similar. */

@@ -76,6 +76,12 @@ export class ByteWindow<Call extends SizedCall> {
     this.preferred.add(call)
   }
 
+  /** Admits the call that has waited longest, although it does not fit. */
+  admitFirst(): void {
+    const { first } = this
+    if (first !== undefined) this.take(first)
+  }
+
   /** Ends a call, whether it had entered or was still waiting. */
   leave(call: Call): void {
     if (this.waiting.size === 0) {
@@ -103,10 +109,14 @@ export class ByteWindow<Call extends SizedCall> {
     for (const next of queue) {
       if (this.isRead?.(next)) next.weight = this.answerBytes
       if (!this.fits(next.weight)) break
-      this.dequeue(next)
-      this.bytes += next.weight
-      this.onAdmitted(next)
+      this.take(next)
     }
+  }
+
+  private take(call: Call): void {
+    this.dequeue(call)
+    this.bytes += call.weight
+    this.onAdmitted(call)
   }
 
   /** @returns whether the call was waiting. */
