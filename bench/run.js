@@ -13,6 +13,7 @@ const GROUPS = ['requests', 'engine', 'cluster', 'operations', 'redis', 'queries
 const BENCHMARKS = {
   backlog: { about: 'a million jobs of BullMQ, Celery or Sidekiq while a node is killed' },
   backup: { about: 'the cost of backups and restores; a drill in which all disks are lost' },
+  'busy-key': { about: "simulated time of one client's bursts of calls on one key" },
   'cold-gets': { about: 'bytes read for a GET with up to 1,000 times more data than memory' },
   collections: { about: 'commands on up to ten million elements; a queue after many jobs' },
   compare: { about: 'nodes beside Redis, etcd and Cassandra', printsHelp: true },
