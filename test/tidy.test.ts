@@ -252,7 +252,7 @@ const PURE = [
   'packages/kv/src/replication/watch/recorder.ts',
   'packages/client/src/dispatch/call-core.ts',
   'packages/client/src/dispatch/call-kind.ts',
-  'packages/client/src/dispatch/order/key-queue.ts',
+  'packages/client/src/dispatch/order/call-queue.ts',
   'packages/client/src/dispatch/retry-policy.ts',
   'packages/client/src/dispatch/routing-policy.ts',
   'packages/client/src/transactions/group-draft.ts',

@@ -368,6 +368,20 @@ const WORKLOADS = {
       return (ms) => run(ms).finally(throttle(pids, 0.1, { countsUsage: true }))
     },
   },
+  'client.merged-writes': bySdk('sets of one key', { nodes: 3, callers: 64 }, (client, serial) =>
+    client.set('hot', serial),
+  ),
+  'client.chains': bySdk('increments of one key', { nodes: 3, callers: 64 }, (client) =>
+    client.increment('hot'),
+  ),
+  'client.chained-plain-calls': bySdk(
+    'increments, sets and gets of one key',
+    { nodes: 3, callers: 64 },
+    (client, serial) => {
+      if (serial % 2 === 0) return client.increment('hot')
+      return serial % 4 === 1 ? client.set('hot', 0) : client.get('hot')
+    },
+  ),
   'client.shared-reads': bySdk(
     'transactions that read the same two keys',
     { nodes: 3, callers: 64 },

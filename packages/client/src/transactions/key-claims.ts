@@ -8,7 +8,7 @@ import type { DraftedKeys, Transaction, TransactionBody } from './draft'
 /**
  * Keeps a transaction in the order of its client's calls, by a claim on each key that it touches.
  * Its reads wait for the earlier writes, and its commit also for the earlier reads of the keys that
- * it changes. Later calls wait for the claims: see `key-queue`.
+ * it changes. Later calls wait for the claims: see `call-queue`.
  */
 export class KeyClaims implements Claimant {
   busySinceMs = Number.POSITIVE_INFINITY

@@ -2,7 +2,7 @@ import type { Random } from '@cassiopeia/env'
 import type { Operation } from '../operation'
 import { barrierRequest } from '../operation-name'
 import type { Submission } from '../submission'
-import type { KeyState } from './key-queue'
+import type { KeyState } from './call-queue'
 
 interface BarrierSender {
   readonly pool: { stampFloor(nowMs: number): number }

@@ -42,7 +42,7 @@ export interface Entry {
   readonly number: number
   mode: Mode
   isDone: boolean
-  queue: KeyQueue | undefined
+  queue: CallQueue | undefined
   /** Until this time the entry waits for other queues. */
   gateMs: number
   /** Set for a claim: see `Claimant`. */
@@ -64,7 +64,7 @@ function isWriting(mode: Mode): boolean {
 export class KeyState implements Scheduled {
   wakeMs = UNSCHEDULED.wakeMs
   index = UNSCHEDULED.index
-  readonly queues: KeyQueue[] = []
+  readonly queues: CallQueue[] = []
   /** The entry that was added last. */
   last: Entry | undefined
   /** The last entry whose need was unknown. Until it ends, later entries join its queue. */
@@ -83,16 +83,16 @@ export class KeyState implements Scheduled {
     return this.queues.some(({ writes }) => writes > 0)
   }
 
-  queueFor(need: number): KeyQueue {
+  queueFor(need: number): CallQueue {
     for (const queue of this.queues) if (queue.need === need) return queue
-    const queue = new KeyQueue(this, need)
+    const queue = new CallQueue(this, need)
     this.queues.push(queue)
     return queue
   }
 }
 
 /** The calls on one key that have the same need. */
-export class KeyQueue {
+export class CallQueue {
   /** Sorted by number. An entry that ends while it waits stays until it reaches the front. */
   readonly waiting: Entry[] = []
   readonly running = new Set<Entry>()

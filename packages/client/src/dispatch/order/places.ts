@@ -1,10 +1,10 @@
-import type { Entry, KeyQueue, Mode } from './key-queue'
+import type { Entry, CallQueue, Mode } from './call-queue'
 
 /** A place in a key's queue that is reserved for requests which do not exist yet. */
 abstract class Place implements Entry {
   abstract mode: Mode
   isDone = false
-  queue: KeyQueue | undefined
+  queue: CallQueue | undefined
   gateMs = 0
 
   constructor(readonly number: number) {}

@@ -1,10 +1,11 @@
+import type { Tuning } from '@cassiopeia/env'
 import { type CassioError, MessageType, REQUEST_TRACES_MAX } from '@cassiopeia/protocol'
 import type { ClusterView } from '../../connection/cluster-view'
 import { valueBytesOf } from '../../keys/values'
 import { CallKinds } from '../call-kind'
 import { Operation } from '../operation'
 import { chain, mayChain, PassedReads } from './chained-calls'
-import { CHAIN_MAX, type KeyState } from './key-queue'
+import { CHAIN_MAX, type KeyState } from './call-queue'
 import {
   answerFor,
   answersRead,
@@ -42,20 +43,30 @@ export interface GroupOwner {
  *   the chain's later calls change other items.
  */
 export class WriteGroups {
+  private readonly merges: boolean
+  private readonly chains: boolean
+  private readonly chainsPlainCalls: boolean
+
   constructor(
     private readonly owner: GroupOwner,
     private readonly review: (key: KeyState) => void,
-  ) {}
+    tuning: Tuning,
+  ) {
+    this.merges = tuning.uses('client.merged-writes')
+    this.chains = tuning.uses('client.chains')
+    this.chainsPlainCalls = tuning.uses('client.chained-plain-calls')
+  }
 
   /** Starts a write whose turn has come, together with the waiting calls that can go with it. */
   start(first: Operation, nowMs: number): void {
     const queue = first.queue!
-    const isMerged = isReplaceable(first.body)
+    const isMerged = this.merges && isReplaceable(first.body)
+    const isChained = this.chains && first.isSerial
     let group = [first]
     if (queue.waiting.length > 0 && isMerged) group = this.mergedWith(first, nowMs)
-    else if (queue.waiting.length > 0 && first.isSerial) group = this.chainedWith(first, nowMs)
+    else if (queue.waiting.length > 0 && isChained) group = this.chainedWith(first, nowMs)
     if (group.length > 1) queue.runWithFirst(group.slice(1))
-    if (first.isSerial && (group.length > 1 || first.follows)) {
+    if (isChained && (group.length > 1 || first.follows)) {
       queue.chainMax = 2 * Math.min(queue.chainMax, CHAIN_MAX)
       for (const [i, write] of group.entries()) write.follows = group[i - 1] ?? null
     }
@@ -107,7 +118,7 @@ export class WriteGroups {
   private chainedWith(first: Operation, nowMs: number): Operation[] {
     const { valueBytesMax, view } = this.owner
     const { waiting, chainMax } = first.queue!
-    const isLong = waiting.length >= BACKLOG_MIN
+    const isLong = this.chainsPlainCalls && waiting.length >= BACKLOG_MIN
     const passed = new PassedReads()
     let bytes = 0
     return gather(first, Math.min(chainMax, CHAIN_MAX), nowMs, (call) => {

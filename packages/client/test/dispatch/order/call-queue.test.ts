@@ -1,4 +1,4 @@
-import { type Entry, KeyState, type Mode } from '../../../src/dispatch/order/key-queue'
+import { type Entry, KeyState, type Mode } from '../../../src/dispatch/order/call-queue'
 
 const [ONE, QUORUM] = [1, 4]
 const MODES = ['read', 'write', 'timestamp', 'claim', 'observe'] as const
@@ -42,7 +42,7 @@ test.each<[Mode, Mode[]]>([
   ['timestamp', ['timestamp']],
   ['claim', ['claim', 'observe']],
   ['observe', ['read', 'claim', 'observe']],
-])('key queue: a %s runs: only %j begin beside it, the others when it ends', (first, beside) => {
+])('call queue: a %s runs: only %j begin beside it, the others when it ends', (first, beside) => {
   for (const mode of MODES) {
     const { call, end } = openKey()
     call(first)
@@ -51,7 +51,7 @@ test.each<[Mode, Mode[]]>([
   }
 })
 
-test('key queue: a write waits for reads: later reads do not pass it, however long it takes', () => {
+test('call queue: a write waits for reads: later reads do not pass it, however long it takes', () => {
   const { call, end, advance } = openKey()
   for (const mode of ['read', 'read', 'write', 'read'] as const) call(mode)
   expect(advance(60_000)).toEqual([1, 2])
@@ -67,7 +67,7 @@ test.each<[Mode, Mode]>([
   ['claim', 'read'],
   ['observe', 'write'],
 ])(
-  'key queue: a %s, then a %s with another need: it waits until the first is 250 ms old',
+  'call queue: a %s, then a %s with another need: it waits until the first is 250 ms old',
   (first, mode) => {
     const stuck = openKey()
     stuck.call(first, QUORUM, 0)
@@ -85,13 +85,13 @@ test.each<[Mode, Mode]>([
   },
 )
 
-test('key queue: reads with different needs: they do not wait for each other', () => {
+test('call queue: reads with different needs: they do not wait for each other', () => {
   const { call } = openKey()
   call('read', QUORUM)
   expect(call('read', ONE)).toEqual([1, 2])
 })
 
-test('key queue: the key has a stray: writes of every need wait, and reads do not', () => {
+test('call queue: the key has a stray: writes of every need wait, and reads do not', () => {
   const { key, call, advance } = openKey()
   key.strays.push({ deadlineMs: 0, abandon() {} })
   call('read', QUORUM)
@@ -104,7 +104,7 @@ test('key queue: the key has a stray: writes of every need wait, and reads do no
 test.each([
   ['is stuck', Number.POSITIVE_INFINITY, 1_000],
   ['awaits something else', 0, 10],
-])('key queue: a transaction %s: its claim ends', (_, busySinceMs, waitMs) => {
+])('call queue: a transaction %s: its claim ends', (_, busySinceMs, waitMs) => {
   const { call, advance } = openKey()
   call('claim', QUORUM, 0, { claimant: { busySinceMs } })
   call('read', QUORUM, 500)
@@ -112,7 +112,7 @@ test.each([
   expect(advance(500 + waitMs)).toEqual([1, 2])
 })
 
-test('key queue: a transaction touches the key late: it goes before the calls made after it', () => {
+test('call queue: a transaction touches the key late: it goes before the calls made after it', () => {
   const { call, end } = openKey()
   for (const number of [1, 2, 4]) call('write', QUORUM, 0, { number })
   call('claim', QUORUM, 0, { number: 3 })
