@@ -1,6 +1,6 @@
-import type { CassioClient } from '@cassiopeia/client'
 import { KeyedRandom } from '@cassiopeia/env'
 import { connectSdk } from './callers'
+import { CALLS, type Terms } from './calls'
 import { onCluster } from './world'
 
 /** The judged call's timeout is `BASE_MS`, plus this many times the travel time of all values. */
@@ -11,30 +11,17 @@ const BATCH = 4
 /** Low, so that a single large value fills the client's window. */
 const IN_FLIGHT_BYTES_MAX = 256 * 1024
 
-interface Terms {
-  readonly consistency: 'ONE' | 'QUORUM' | 'ALL'
-  readonly timeoutMs: number
-  readonly signal?: AbortSignal
-}
-type Call = (client: CassioClient, keys: string[], value: Buffer, terms: Terms) => Promise<unknown>
-
-const entries = (keys: string[], value: Buffer) => keys.map((key) => [key, value] as const)
-
-const CALLS = {
-  set: (client, [key], value, terms) => client.set(key!, value, terms),
-  'conditional set': (client, [key], value, terms) =>
-    client.set(key!, value, { ...terms, ifPresent: true }),
-  get: (client, [key], _, terms) => client.get(key!, terms),
-  setMany: (client, keys, value, terms) => client.setMany(entries(keys, value), terms),
-  'conditional setMany': (client, keys, value, terms) =>
-    client.setMany(entries(keys, value), { ...terms, ifPresent: true }),
-  getMany: (client, keys, _, terms) => client.getMany(keys, terms),
-  async scan(client, [key], _value, terms) {
-    for await (const _ of client.scan({ ...terms, prefix: key!.slice(0, -1) }));
-  },
-} satisfies Record<string, Call>
-
-type CallName = keyof typeof CALLS
+/** The order of this list decides what each seed draws. */
+const NAMES = [
+  'set',
+  'conditional set',
+  'get',
+  'setMany',
+  'conditional setMany',
+  'getMany',
+  'scan',
+] as const
+type CallName = (typeof NAMES)[number]
 
 export interface Transfers {
   readonly seed: number
@@ -56,7 +43,6 @@ export interface Transfers {
 export function drawTransfers(seed: number): Transfers {
   const random = new KeyedRandom(seed, 'transfers')
   const pick = <Item>(items: readonly Item[]) => items[random.below(items.length)]!
-  const names = Object.keys(CALLS) as CallName[]
   const away = pick([undefined, 'kill', 'kill', 'pause'] as const)
   return {
     seed,
@@ -64,9 +50,9 @@ export function drawTransfers(seed: number): Transfers {
     bytesPerMs: pick([45, 150, 400, 2_000]),
     away,
     bytes: pick([1_000, 300_000, 1_000_000, 1_000_000]),
-    call: pick(names),
+    call: pick(NAMES),
     consistency: pick(['ONE', 'QUORUM', away === undefined ? 'ALL' : 'QUORUM'] as const),
-    stuck: pick(names),
+    stuck: pick(NAMES),
     sharesKeys: random.chance(0.5),
     ageMs: pick([0, 1_000, 1_000, 1_000]),
   }

@@ -39,7 +39,7 @@ const HEALTHY_MS = 3_000
 
 /** Runs `body` on a cluster whose round trips take half a millisecond. */
 export async function onCluster<Answer>(
-  options: Pick<SimulatedClusterOptions, 'nodes' | 'node' | 'tuning'> & { readonly seed: number },
+  options: Omit<SimulatedClusterOptions, 'simulated'> & { readonly seed: number },
   body: (cluster: SimulatedCluster) => Promise<Answer>,
 ): Promise<Answer> {
   const node = { partitionBits: 10, replicationFactor: options.nodes, ...options.node }
