@@ -6,14 +6,17 @@ import { drawTransfers, playTransfers, type Transfers } from './transfers'
 /** A planted bug counts as missed after this many runs that can show it. */
 const SEARCHED_RUNS_MAX = 5
 
-testSeeds(
-  'transfers: seeds: calls that have their replicas succeed',
-  byTier(2, 60),
-  async (seed) => {
-    const plan = drawTransfers(seed)
-    expect([plan, await playTransfers(plan)]).toEqual([plan, undefined])
-  },
-)
+/** Seeds whose scenes have shown faults, which the usual seeds do not reach. */
+const REGRESSION_SEEDS = [724, 26, 689176569, 835871707, 48]
+
+async function expectSuccess(seed: number): Promise<void> {
+  const plan = drawTransfers(seed)
+  expect([plan, await playTransfers(plan)]).toEqual([plan, undefined])
+}
+
+testSeeds('transfers: seeds: calls that have their replicas succeed', byTier(2, 60), expectSuccess)
+
+test.each(REGRESSION_SEEDS)('transfers: the scene of seed %d: the call succeeds', expectSuccess)
 
 deepTest.each(TRANSFER_BUGS)('transfers: planted: $name: is found', async ({ needs, plant }) => {
   const fits = (plan: Transfers) =>
