@@ -3,6 +3,7 @@
  * The rules are in test/sim/README.md, under "Runs of programs".
  */
 import { explain } from './explain'
+import { judgeLevels } from './program-levels'
 import {
   formatProgramCall,
   type ProgramCall,
@@ -16,6 +17,8 @@ export interface Circumstances {
   readonly faults: readonly { readonly begin: number; readonly end: number }[]
   /** While clocks jump, a write of unknown outcome may beat the client's next one. */
   readonly clocksJump?: boolean
+  /** The nodes' clocks differ, so they may put writes at ONE into any order. */
+  readonly hasSkew?: boolean
 }
 
 export interface Judgement {
@@ -28,19 +31,25 @@ const CONTEXT_CALLS_MAX = 12
 
 /** @param calls All calls on one key, in the order in which they were made. */
 export function judgeKey(calls: readonly ProgramCall[], circumstances: Circumstances): Judgement {
-  const { faults, clocksJump } = circumstances
+  const { faults, clocksJump, hasSkew } = circumstances
   const violations = calls
     .filter((call) => faults.length === 0 && call.outcome === 'unknown' && !call.isAbandoned)
+    // The manual promises this for a majority only.
+    .filter(({ level }) => level === undefined)
     .map((call) => ({ rule: 'healthy-unknown', message: formatProgramCall(call) }))
+  if (calls.some(({ level }) => level !== undefined)) {
+    const violation = judgeLevels(calls, faults.length === 0 && !hasSkew)
+    return { violations: violation === undefined ? violations : [violation, ...violations] }
+  }
   const rules: ProgramRules = { ordered: clocksJump ? 'answered' : 'all' }
   const found = findOrder(calls, new ProgramModel(calls, rules))
   if (found.verdict === 'linearizable') return { violations }
 
-  const around = writesAround(calls, found.stuck)
+  const around = callsAround(calls, found.stuck)
   const rule = found.verdict === 'undecided' ? 'undecided' : nameViolation(calls, around, rules)
   const message = [
     explain(found, new ProgramModel(calls, rules)),
-    'The writes that ended last, or were under way, in the order of the calls:',
+    'Those, and the writes that ended last or were under way, in the order of the calls:',
     ...around.map((call) => `  ${formatProgramCall(call)}`),
   ].join('\n')
   violations.unshift({ rule, message })
@@ -65,8 +74,8 @@ function nameViolation(
     : 'linearizable'
 }
 
-/** The last writes before the search got stuck, and those whose values the stuck calls met. */
-function writesAround(calls: readonly ProgramCall[], stuck: readonly ProgramCall[]): ProgramCall[] {
+/** The stuck calls, the last writes before them, and the writes whose values they met. */
+function callsAround(calls: readonly ProgramCall[], stuck: readonly ProgramCall[]): ProgramCall[] {
   const stuckAt = Math.min(...stuck.map(({ end }) => end))
   const last = calls
     .filter(({ outcome }) => outcome === 'ok' || outcome === 'unknown')
@@ -75,6 +84,7 @@ function writesAround(calls: readonly ProgramCall[], stuck: readonly ProgramCall
     .slice(-CONTEXT_CALLS_MAX)
   const met = stuck.map(({ answer }) => answer)
   return calls.filter(
-    (call) => last.includes(call) || ('value' in call && met.includes(call.value)),
+    (call) =>
+      stuck.includes(call) || last.includes(call) || ('value' in call && met.includes(call.value)),
   )
 }

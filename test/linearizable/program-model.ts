@@ -1,39 +1,41 @@
 import { KeyModel, type Value } from './key-model'
 import { formatKeyOperation, formatValue, type KeyOperation } from './key-operation'
 import type { Model, Traits } from './model'
+import { isAnswered, keepsOrder } from './program-order'
 
 /** A program's call on one key. A call on several keys has one of these for each. */
 export type ProgramCall = KeyOperation & {
   /** The method or command, for reports. */
   readonly method: string
-  /** A transaction or `update`: the client's later calls may overtake it. */
-  readonly mayBeOvertaken?: boolean
+  /** Absent for the calls that need a majority: those at QUORUM or SERIAL, and atomic ones. */
+  readonly level?: 'ONE' | 'ALL'
+  /** A read at SERIAL. */
+  readonly isSerial?: boolean
+  readonly isTransaction?: boolean
   /** The program aborted the call, gave it a tiny timeout, or closed its connection. */
   readonly isAbandoned?: boolean
   readonly error?: string
 }
 
 export interface ProgramRules {
-  /** Which of a client's writes must precede its later ones. */
+  /** Which of a client's calls must precede its later ones. */
   readonly ordered: 'all' | 'answered' | 'none'
 }
 
 interface State {
   readonly value: Value
-  /** By client: how many of its answered writes have had their turn. */
-  readonly turns: readonly number[]
-  /** By client: the highest index of a successful write that has had its turn. */
-  readonly latest: readonly number[]
+  /** The bits of the answered calls that have had their turn. */
+  readonly done: bigint
 }
 
+/** A call's place among the calls of its client. Real time needs no bits: the search keeps it. */
 interface Rank {
-  /** The client's position in the lists of a `State`. */
-  readonly slot: number
-  readonly index: number
-  /** The number of the client's answered writes that this call must follow. */
-  readonly turn: number
-  /** The index of the client's last successful write before this call. */
-  readonly previous: number
+  /** 0 if no other call depends on this one. */
+  bit: bigint
+  /** The answered calls that this one must follow. */
+  follows: bigint
+  /** The successful writes that this one, if its outcome is unknown, must precede. */
+  precedes: bigint
 }
 
 /** A `KeyModel` that also keeps the order of each client's calls. */
@@ -44,44 +46,37 @@ export class ProgramModel implements Model<State, ProgramCall> {
   private readonly states = new Map<string, State>()
 
   /** @param calls All calls on one key, in the order in which they were made. */
-  constructor(
-    calls: readonly ProgramCall[],
-    private readonly rules: ProgramRules,
-  ) {
-    const clients = [...new Set(calls.map(({ client }) => client))]
-    const zeros = clients.map(() => 0)
-    const turns = [...zeros]
-    const previous = zeros.map(() => -1)
-    for (const [index, call] of calls.entries()) {
-      const slot = clients.indexOf(call.client)
-      const turn = turns[slot]!
-      this.ranks.set(call, { slot, index, turn, previous: previous[slot]! })
-      if (call.outcome === 'ok' && call.verb !== 'read') previous[slot] = index
-      if (holdsLaterCalls(call)) turns[slot] = turn + 1
+  constructor(calls: readonly ProgramCall[], { ordered }: ProgramRules) {
+    let bits = 0n
+    const bitOf = (rank: Rank) => (rank.bit ||= 1n << bits++)
+    for (const later of calls) {
+      const rank = { bit: 0n, follows: 0n, precedes: 0n }
+      const isWritten = later.outcome === 'ok' && later.verb !== 'read'
+      for (const [earlier, before] of this.ranks) {
+        if (ordered === 'none' || !keepsOrder(earlier, later)) continue
+        if (isAnswered(earlier) && earlier.end >= later.begin) rank.follows |= bitOf(before)
+        if (earlier.outcome === 'unknown' && isWritten && ordered === 'all') {
+          before.precedes |= bitOf(rank)
+        }
+      }
+      this.ranks.set(later, rank)
     }
-    this.initial = this.intern({ value: null, turns: zeros, latest: zeros })
+    this.initial = this.intern({ value: null, done: 0n })
   }
 
-  apply(state: State, call: ProgramCall): readonly State[] {
-    const { slot, index, turn } = this.ranks.get(call)!
-    if (this.rules.ordered !== 'none' && state.turns[slot]! < turn) return []
-    if (this.isOvertaken(state, call)) return []
-    const [value] = this.key.apply(state.value, call)
-    if (value === undefined) return []
-    if (call.verb === 'read') return [state]
-    const [turns, latest] = [[...state.turns], [...state.latest]]
-    if (holdsLaterCalls(call)) turns[slot] = turns[slot]! + 1
-    if (call.outcome === 'ok') latest[slot] = Math.max(latest[slot]!, index)
-    return [this.intern({ value, turns, latest })]
+  apply({ value, done }: State, call: ProgramCall): readonly State[] {
+    const { bit, follows, precedes } = this.ranks.get(call)!
+    if ((done & follows) !== follows || (done & precedes) !== 0n) return []
+    return this.key.apply(value, call).map((next) => this.intern({ value: next, done: done | bit }))
   }
 
   traitsOf(call: ProgramCall): Traits<State> {
-    // A refusal only lets the client's later calls go on, so it can be taken as early as a read.
+    // A read or refusal only lets the client's later calls go on, so it can be taken early.
     const isRead = call.verb === 'read' || call.outcome === 'refused'
     if (call.verb !== 'increment' || call.outcome !== 'unknown') return { isRead }
-    // A client's unknown increments between the same answered writes are interchangeable.
-    const { slot, turn, previous } = this.ranks.get(call)!
-    return { isRead, name: [slot, turn, previous, call.mayBeOvertaken, call.by].join() }
+    // Unknown increments between the same answered calls are interchangeable.
+    const { follows, precedes } = this.ranks.get(call)!
+    return { isRead, name: [follows, precedes, call.by].join() }
   }
 
   formatOperation(call: ProgramCall): string {
@@ -92,28 +87,17 @@ export class ProgramModel implements Model<State, ProgramCall> {
     return formatValue(value)
   }
 
-  /** Whether a later write of the same client has taken effect, which this one must precede. */
-  private isOvertaken({ latest }: State, call: ProgramCall): boolean {
-    const { ordered } = this.rules
-    if (ordered === 'none' || call.verb === 'read' || call.mayBeOvertaken) return false
-    const { slot, index } = this.ranks.get(call)!
-    return latest[slot]! > index && (ordered === 'all' || call.outcome !== 'unknown')
-  }
-
   /** The search compares states by identity. */
   private intern(state: State): State {
-    const name = `${state.value} ${state.turns} ${state.latest}`
+    const name = `${state.value} ${state.done}`
     if (!this.states.has(name)) this.states.set(name, state)
     return this.states.get(name)!
   }
 }
 
-function holdsLaterCalls({ verb, outcome, mayBeOvertaken }: ProgramCall): boolean {
-  return verb !== 'read' && !mayBeOvertaken && (outcome === 'ok' || outcome === 'refused')
-}
-
 export function formatProgramCall(call: ProgramCall): string {
   const [begin, end] = [Number(call.begin.toFixed(2)), Number(call.end.toFixed(2))]
+  const level = call.level === undefined ? '' : ` at ${call.level}`
   const failure = call.error === undefined ? '' : `; at ${end} ${call.error}`
-  return `${formatKeyOperation({ ...call, begin, end })} (${call.method}${failure})`
+  return `${formatKeyOperation({ ...call, begin, end })} (${call.method}${level}${failure})`
 }

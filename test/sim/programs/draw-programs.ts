@@ -10,7 +10,7 @@ import {
 } from '../faults'
 import type { Plan } from '../plan'
 import { forWorkloads } from '../protocols/draw-protocols'
-import { drawStyle } from './programs'
+import { drawStyle, withMixedLevels } from './programs'
 
 export const PROGRAM_WORKLOAD = 'programs'
 
@@ -19,6 +19,8 @@ const HEALTHY_SHARE = 0.3
 const STALLS_ONLY_SHARE = 0.3
 /** The length of both kinds of runs. */
 const SHORT_CHAOS_MS = 2_500
+/** The share of both kinds of runs whose calls have several consistency levels. */
+const MIXED_LEVELS_SHARE = 0.4
 /** A latency up to this is jitter, and no fault. */
 const JITTER_MS_MAX = 5
 
@@ -37,6 +39,9 @@ export function withPrograms(base: Plan): Plan {
   ]
   const workers = 2 + random.below(4)
   const pauseMs = Math.round((chaosMs / SHORT_CHAOS_MS) * workers * random.between(5, 16))
+  const buggify = plan.buggify && keepsFaults && random.chance(0.5)
+  const style = drawStyle(random)
+  const mixesLevels = !keepsFaults && random.chance(MIXED_LEVELS_SHARE)
   return {
     ...plan,
     ...(keepsFaults && staysDead !== undefined && { staysDead }),
@@ -44,10 +49,15 @@ export function withPrograms(base: Plan): Plan {
     kinds: [...new Set([...plan.kinds, ...added.map(({ kind }) => kind)])],
     faults: [...plan.faults, ...added].sort((a, b) => a.atMs - b.atMs),
     chaosMs,
-    buggify: plan.buggify && keepsFaults && random.chance(0.5),
+    buggify,
     keys: plan.keys.slice(0, 1),
     operations: plan.operations.map(() => []),
-    workloads: { names: [PROGRAM_WORKLOAD], workers, pauseMs, style: drawStyle(random) },
+    workloads: {
+      names: [PROGRAM_WORKLOAD],
+      workers,
+      pauseMs,
+      style: mixesLevels ? withMixedLevels(style) : style,
+    },
   }
 }
 

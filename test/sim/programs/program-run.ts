@@ -19,6 +19,7 @@ export function programRun(scene: Scene): Workload {
   const { plan, history } = scene
   const programs = new Programs(scene, plan.workloads!.style!)
   const clocksJump = plan.kinds.some((kind) => JUMP_KINDS.includes(kind))
+  const hasSkew = plan.kinds.includes('skew')
   const hasRedis = !plan.kinds.some((kind) => LEFT_OUT.includes(kind))
   let faults: Circumstances['faults'] = []
   return {
@@ -34,7 +35,7 @@ export function programRun(scene: Scene): Workload {
       if (!isServed && !clocksJump) scene.wrong('liveness', 'a read failed after the heal')
       for (const [key, calls] of programs.histories()) {
         history.calls.push(...calls.map(forTrace))
-        const { violations } = judgeKey(calls, { faults, clocksJump })
+        const { violations } = judgeKey(calls, { faults, clocksJump, hasSkew })
         for (const { rule, message } of violations) scene.world.incident(rule, `${key}: ${message}`)
       }
       history.programKeys = programs.histories().size

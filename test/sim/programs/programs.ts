@@ -1,4 +1,4 @@
-import type { CallOptions, CassioClient, WriteOptions } from '@cassiopeia/client'
+import type { CallOptions, CassioClient } from '@cassiopeia/client'
 import type { KeyedRandom } from '@cassiopeia/env'
 import type { Request } from '../../linearizable/key-operation'
 import type { ProgramCall } from '../../linearizable/program-model'
@@ -13,6 +13,9 @@ const MIXES = {
 } as const
 type Mix = keyof typeof MIXES
 type Method = (typeof MIXES)[Mix][number]
+
+const LEVELS = ['ONE', 'QUORUM', 'ALL', 'ALL'] as const
+type Level = (typeof LEVELS)[number] | 'SERIAL'
 
 /** The keys change after this many calls for each, which keeps searches and reports short. */
 const CALLS_PER_KEY = 80
@@ -30,8 +33,10 @@ export interface ProgramStyle {
   readonly inFlightMax: number
   /** The share of calls with an abort or a tiny timeout. */
   readonly abandonShare: number
-  /** The share of sets and deletes at SERIAL. */
+  /** The share of sets and deletes at SERIAL, and with `mixesLevels` of gets too. */
   readonly serialShare: number
+  /** Plain calls of the SDK draw from `LEVELS`. Otherwise they are at QUORUM. */
+  readonly mixesLevels?: boolean
 }
 
 export function drawStyle(random: KeyedRandom): ProgramStyle {
@@ -42,6 +47,12 @@ export function drawStyle(random: KeyedRandom): ProgramStyle {
     abandonShare: pick(random, [0, 0, 0.05, 0.2]),
     serialShare: pick(random, [0, 0, 0, 0.3, 1]),
   }
+}
+
+/** Consistency levels differ in their order only if a client has several calls in flight. */
+export function withMixedLevels(style: ProgramStyle): ProgramStyle {
+  const serialShare = Math.min(style.serialShare, 0.3)
+  return { ...style, inFlightMax: Math.max(style.inFlightMax, 3), serialShare, mixesLevels: true }
 }
 
 /** The world that programs run in, simulated or real. */
@@ -59,6 +70,8 @@ interface Effect {
   readonly key: string
   readonly request: Request
   readonly isPlain?: boolean
+  readonly isSerial?: boolean
+  readonly level?: 'ONE' | 'ALL'
   answer?: ProgramCall['answer']
   isRefused?: boolean
 }
@@ -149,14 +162,14 @@ export class Programs {
     key: string,
   ): Promise<void> {
     const { random } = this.stage
-    const isPlain = !random.chance(this.style.serialShare)
-    const level = { consistency: isPlain ? 'QUORUM' : 'SERIAL' } as WriteOptions
+    const consistency = this.drawLevel(method)
+    const level = { consistency }
     const value = this.nextValue()
-    const effect = effectOf(method, key, value, isPlain)
+    const effect = effectOf(method, key, value, consistency)
     const effects = method === 'update' || method === 'transaction' ? [] : [effect]
     const calls: Record<Method, (options: CallOptions) => Promise<unknown>> = {
       get: async (options) => {
-        effect.answer = textOf(await sdk.get(key, { ...options, consistency: 'QUORUM' }))
+        effect.answer = textOf(await sdk.get(key, { ...options, ...level }))
       },
       set: (options) => sdk.set(key, value, { ...options, ...level }),
       del: (options) => sdk.del(key, { ...options, ...level }),
@@ -164,7 +177,7 @@ export class Programs {
         const more = Array.from({ length: Math.min(2, this.style.inFlightMax - 1) }, () => {
           return [this.drawKey(), this.nextValue()] as const
         })
-        effects.push(...more.map(([other, next]) => effectOf('set', other, next, isPlain)))
+        effects.push(...more.map(([other, next]) => effectOf('set', other, next, consistency)))
         return sdk.setMany([[key, value], ...more], { ...options, ...level })
       },
       lock: async (options) => {
@@ -216,7 +229,7 @@ export class Programs {
       increment: ['INCR', key],
     }
     const method = drawn in commands ? drawn : 'get'
-    const [command, effect] = [commands[method]!, effectOf(method, key, value, true)]
+    const [command, effect] = [commands[method]!, effectOf(method, key, value, 'QUORUM')]
     return this.record(caller, `Redis ${command[0]}`, [effect], async () => {
       const answer = await redis.call(...command)
       if (method === 'get') effect.answer = textOf(answer)
@@ -234,8 +247,8 @@ export class Programs {
     const { stage, records } = this
     const isImpatient = !stage.isOver && stage.random.chance(this.style.abandonShare)
     const options = isImpatient ? this.abandonSoon(caller) : {}
-    const mayBeOvertaken = method === 'update' || method === 'transaction'
-    const asked = { client: caller.id, method, effects, mayBeOvertaken, begin: this.tick() }
+    const isTransaction = method === 'transaction'
+    const asked = { client: caller.id, method, effects, isTransaction, begin: this.tick() }
     try {
       await call(options)
       records.push({ ...asked, end: this.tick(), outcome: 'ok' })
@@ -270,6 +283,14 @@ export class Programs {
     return this.lastMs
   }
 
+  private drawLevel(method: Method): Level {
+    const { random, isOver } = this.stage
+    const { serialShare, mixesLevels } = this.style
+    const isSerial = random.chance(serialShare)
+    if (!mixesLevels || isOver) return isSerial && method !== 'get' ? 'SERIAL' : 'QUORUM'
+    return isSerial ? 'SERIAL' : pick(random, LEVELS)
+  }
+
   private drawKey(): string {
     const { keys } = this.style
     const generation = Math.floor(this.records.length / (CALLS_PER_KEY * keys))
@@ -282,12 +303,14 @@ export class Programs {
   }
 }
 
-function effectOf(method: Method, key: string, value: number, isPlain: boolean): Effect {
-  if (method === 'get') return { key, request: { verb: 'read' } }
-  if (method === 'del') return { key, request: { verb: 'delete' }, isPlain }
+function effectOf(method: Method, key: string, value: number, level: Level): Effect {
   if (method === 'increment') return { key, request: { verb: 'increment', by: 1 } }
   if (method === 'lock') return replacement(key, undefined, value)
-  return { key, request: { verb: 'write', value: String(value) }, isPlain }
+  const terms = { key, ...((level === 'ONE' || level === 'ALL') && { level }) }
+  const isSerial = level === 'SERIAL'
+  if (method === 'get') return { ...terms, request: { verb: 'read' }, isSerial }
+  if (method === 'del') return { ...terms, request: { verb: 'delete' }, isPlain: !isSerial }
+  return { ...terms, request: { verb: 'write', value: String(value) }, isPlain: !isSerial }
 }
 
 function replacement(key: string, found: unknown, value: number): Effect {
