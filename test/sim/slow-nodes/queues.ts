@@ -111,13 +111,20 @@ export function playQueues({ seed, outage, isNoticed, queues }: Queues): Promise
       await simulation.sleep(queue / 2)
       const stop = new AbortController()
       let failure: Promise<string[]> | undefined
+      let hasStrayCommit = false
       for (const [index, { call, consistency, pauseMs }] of steps.entries()) {
         const isLast = index === steps.length - 1
         const timeoutMs = isLast ? TIMEOUT_MS : EARLIER_TIMEOUT_MS
         const terms: Terms = { consistency, timeoutMs, signal: stop.signal }
         failure = CALLS[call](client, keysOf(queue), index + 1, terms).then(
           () => [],
-          ({ code, message }) => [`${steps.map(formatStep).join(', ')}: ${code} ${message}`],
+          ({ code, message, applied }) => {
+            // A node may carry out a lost commit until its deadline, and over a later write unless
+            // the transaction has read the key. So that write must wait, even beyond its own time.
+            if (hasStrayCommit && !/get|has|scan/.test(call) && /not sent/.test(message)) return []
+            hasStrayCommit ||= call === 'transaction that writes' && applied === 'unknown'
+            return [`${steps.map(formatStep).join(', ')}: ${code} ${message}`]
+          },
         )
         if (pauseMs > 0) await simulation.sleep(pauseMs)
       }
