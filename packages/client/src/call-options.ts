@@ -222,6 +222,24 @@ export function checkNames(
   }
 }
 
+/**
+ * Checks the surplus arguments of a call that takes no options, although the client's call of the
+ * same name does. Other values pass, such as the index that `map` adds.
+ * @throws TypeError for an option.
+ */
+export function refuseOptions([options]: readonly unknown[]): void {
+  const [name] = typeof options === 'object' ? Object.keys(options ?? {}) : []
+  if (name !== undefined) throw new TypeError(`${name}: this call takes no options`)
+}
+
+/** Wraps a call that takes only a key: see `refuseOptions`. */
+export function keyOnly<Key, Result>(call: (key: Key) => Result): (key: Key) => Result {
+  return (key, ...surplus: unknown[]) => {
+    refuseOptions(surplus)
+    return call(key)
+  }
+}
+
 /** @throws RangeError outside 1 to 600,000. */
 export function timeoutOf(options: CallOptions, fallback: number): number {
   const { timeoutMs } = options

@@ -6,6 +6,7 @@ import {
   type DeleteOptions,
   type DeletePrefixOptions,
   keyEncodingOf,
+  keyOnly,
   type ReadOptions,
   type ScanOptions,
   type UpdateOptions,
@@ -160,9 +161,9 @@ export class PrefixedClient {
   ): Promise<Result> {
     return this.client.transaction((whole) => {
       const transaction: OpenTransaction = {
-        get: (key) => whole.get(this.whole(key)),
+        get: keyOnly((key: Key) => whole.get(this.whole(key))) as OpenTransaction['get'],
         set: (key, value, terms) => whole.set(this.whole(key), value, terms),
-        del: (key) => whole.del(this.whole(key)),
+        del: keyOnly((key) => whole.del(this.whole(key))),
         keyspace: (name) => whole.keyspace(name),
       }
       return body(transaction)

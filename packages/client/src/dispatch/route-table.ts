@@ -23,7 +23,7 @@ export class RouteTable {
     return this.currentView
   }
 
-  install(view: ClusterView | undefined): void {
+  install(view: ClusterView): void {
     this.currentView = view
     this.refresh()
   }

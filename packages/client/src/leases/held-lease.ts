@@ -5,6 +5,7 @@ import {
   type LeaseWriteParams,
 } from '@cassiopeia/protocol'
 import { storedForm } from '../atomic/atomic-calls'
+import { refuseOptions } from '../call-options'
 import { LossSignal } from '../coordination/loss-signal'
 import type { Caller } from '../dispatch/caller'
 import { ANY_NODE } from '../dispatch/routing-policy'
@@ -81,15 +82,17 @@ export class HeldLease implements Lease {
     return this.loss.signal
   }
 
-  set(key: Key, value: unknown): Promise<void> {
-    return this.setMany([[key, value]])
+  set(key: Key, value: unknown, ...surplus: unknown[]): Promise<void> {
+    return this.setMany([[key, value]], ...surplus)
   }
 
-  async setMany(entries: Iterable<readonly [Key, unknown]>): Promise<void> {
+  async setMany(entries: Iterable<readonly [Key, unknown]>, ...surplus: unknown[]): Promise<void> {
+    refuseOptions(surplus)
     await this.write(this.writesOf(entries))
   }
 
-  async del(key: Key): Promise<void> {
+  async del(key: Key, ...surplus: unknown[]): Promise<void> {
+    refuseOptions(surplus)
     await this.write([this.deleteOf(key)])
   }
 

@@ -1,5 +1,6 @@
 import { jitteredBackoffMs, Sleeper } from '@cassiopeia/env'
 import { asUnknown, CassioError } from '@cassiopeia/protocol'
+import { refuseOptions } from '../call-options'
 import type { OpenCalls } from '../connection/open-calls'
 import { notify } from '../events'
 import type { Key } from '../keys/keys'
@@ -76,15 +77,17 @@ export class RetakingLease implements Lease {
     return this.session.signal
   }
 
-  set(key: Key, value: unknown): Promise<void> {
-    return this.setMany([[key, value]])
+  set(key: Key, value: unknown, ...surplus: unknown[]): Promise<void> {
+    return this.setMany([[key, value]], ...surplus)
   }
 
-  async setMany(entries: Iterable<readonly [Key, unknown]>): Promise<void> {
+  async setMany(entries: Iterable<readonly [Key, unknown]>, ...surplus: unknown[]): Promise<void> {
+    refuseOptions(surplus)
     await this.write(this.session.writesOf(entries))
   }
 
-  async del(key: Key): Promise<void> {
+  async del(key: Key, ...surplus: unknown[]): Promise<void> {
+    refuseOptions(surplus)
     await this.write([this.session.deleteOf(key)])
   }
 

@@ -1,5 +1,5 @@
 import { CassioError, DEFAULT_KEYSPACE, keyspaceByName } from '@cassiopeia/protocol'
-import { checkKeyspaceName } from '../call-options'
+import { checkKeyspaceName, keyOnly } from '../call-options'
 import type { ClusterView } from '../connection/cluster-view'
 import { encodeKey, type Key } from '../keys/keys'
 import type { Transaction } from './draft'
@@ -58,9 +58,11 @@ export class TransactionScope {
     const isDefault = name === DEFAULT_KEYSPACE
     const keyOf = isDefault ? (key: Key) => key : this.keysIn(name)
     return {
-      get: isDefault ? (key) => whole.get(key) : async (key) => whole.get(keyOf(key)),
+      get: keyOnly(
+        isDefault ? (key) => whole.get(key) : async (key) => whole.get(keyOf(key)),
+      ) as Transaction['get'],
       set: (key, value, options) => whole.set(keyOf(key), value, options),
-      del: (key) => whole.del(keyOf(key)),
+      del: keyOnly((key) => whole.del(keyOf(key))),
     }
   }
 

@@ -153,6 +153,24 @@ test.each<[string, () => unknown]>([
   await expect(cluster.run(async () => call())).rejects.toThrow('noSuchOption')
 })
 
+test('options: the calls of transactions and leases that take none: an option is refused', () =>
+  cluster.run(async () => {
+    const refuse = async (owner: object, method: string, ...given: unknown[]) => {
+      const call = async () => Reflect.get(owner, method).call(owner, ...given, UNKNOWN)
+      await expect(call()).rejects.toThrow('noSuchOption')
+    }
+    const use: Use = (each) => Promise.all([refuse(each, 'get', 'k'), refuse(each, 'del', 'k')])
+    await Promise.all([...useOwners('Transaction', use), ...useOwners('TypedTransaction', use)])
+    await client.transaction((t) => Promise.all(['a', 'b'].map(t.get)))
+    for (const each of [client, client.withPrefix('p:')]) {
+      const lease = await each.lease('options')
+      await refuse(lease, 'set', 'k', 1)
+      await refuse(lease, 'setMany', [])
+      await refuse(lease, 'del', 'k')
+      await lease.release()
+    }
+  }))
+
 test('options: update with ttlMs or fence: the refusal names a way that works', () =>
   cluster.run(async () => {
     const update = (options: object) => client.update('u', () => 1, options)

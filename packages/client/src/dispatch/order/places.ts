@@ -1,4 +1,4 @@
-import type { Entry, CallQueue, Mode } from './call-queue'
+import type { CallQueue, Entry, Mode } from './call-queue'
 
 /** A place in a key's queue that is reserved for requests which do not exist yet. */
 abstract class Place implements Entry {

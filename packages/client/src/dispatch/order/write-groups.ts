@@ -4,8 +4,8 @@ import type { ClusterView } from '../../connection/cluster-view'
 import { valueBytesOf } from '../../keys/values'
 import { CallKinds } from '../call-kind'
 import { Operation } from '../operation'
-import { chain, mayChain, PassedReads } from './chained-calls'
 import { CHAIN_MAX, type KeyState } from './call-queue'
+import { chain, mayChain, PassedReads } from './chained-calls'
 import {
   answerFor,
   answersRead,
