@@ -1,5 +1,6 @@
 import { CassioClient, CassioError } from '@cassiopeia/client'
 import { runImport } from '@cassiopeia/transfer'
+import { SerialService } from '../../../packages/kv/src/replication/paxos/serial-service'
 import { CallChains } from '../../../packages/kv/src/services/keys/call-chains'
 import { startCluster } from '../../../packages/server/src'
 
@@ -350,6 +351,22 @@ scenario('an import repeats keys, within and across batches: the last entries st
   expect(await client.getMany(range(20).map((i) => `import:${i}`))).toEqual(
     range(20).map((i) => 180 + i),
   )
+})
+
+scenario('a write is in doubt, and its barrier is refused: a touch fails instead', async () => {
+  await client.set('doubt', 'old')
+  for (const node of [0, 1, 2]) cluster.pause(node)
+  await expect(client.set('doubt', 'new', { timeoutMs: 50 })).rejects.toMatchObject({
+    applied: 'unknown',
+  })
+  for (const node of [0, 1, 2]) cluster.resume(node)
+  const refusal = new CassioError('CASSIO_FORBIDDEN', 'no grant')
+  const spy = jest.spyOn(SerialService.prototype, 'run').mockRejectedValue(refusal)
+  const error = await client.touch('doubt', { ttlMs: 60_000 }).catch((thrown) => thrown)
+  spy.mockRestore()
+  expect(error).toMatchObject({ code: 'CASSIO_FORBIDDEN', applied: 'none' })
+  expect(error.message).toContain('an earlier write of the key may still take effect')
+  expect(await client.touch('doubt', { ttlMs: 60_000 })).toBe(true)
 })
 
 scenario('a node with a fast clock keeps a failed write: a later commit stays', async () => {

@@ -13,8 +13,8 @@ interface BarrierSender {
  * A touch or a commit cannot carry a floor. So after a plain write with an unknown outcome, a
  * *barrier* first rewrites the key unchanged, with a stamp above the floor.
  *
- * The barriers get half of the write's time. They need a quorum and the grant to read, and the
- * promise resolves even if they fail.
+ * @throws CassioError if a barrier fails, as it does without a quorum or the grant to read. The
+ * write must not be sent then, because the earlier one could still win over it.
  */
 export async function sendBarriers(
   keys: readonly (readonly [Buffer, KeyState])[],
@@ -24,12 +24,12 @@ export async function sendBarriers(
   nowMs: number,
 ): Promise<void> {
   const { hash, shape, signal, target, binding, deadlineMs } = write
-  const terms = { hash, shape, signal, target, level: 0, timeoutMs: (deadlineMs - nowMs) / 2 }
+  const terms = { hash, shape, signal, target, level: 0, timeoutMs: deadlineMs - nowMs }
   const sent = keys.map(async ([key, state]) => {
     state.floorMs ||= sender.pool.stampFloor(nowMs)
     const body = barrierRequest(key, state.floorMs, random)
     await sender.submit({ ...terms, body, ...(binding && { binding: binding.copyFor(body) }) })
     if (!write.isDone) state.needsBarrier = false
   })
-  await Promise.allSettled(sent)
+  await Promise.all(sent)
 }
