@@ -135,17 +135,6 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
       'step has `ANSWER_MS` too, and its answer carries the whole value.',
   },
   {
-    file: 'test/sim/slow-nodes/transfers.test.ts',
-    test: 'transfers: seeds: calls that have their replicas succeed',
-    seed: 48,
-    isStaged: true,
-    symptom: /pause, behind get.*CASSIO_OVERLOADED.*not sent within/,
-    cause:
-      'A read at ALL that was sent before its replica counted as dead waits until its deadline. It ' +
-      'keeps its share of `inFlightBytesMax` meanwhile, which is 1 MiB before the first answer. A ' +
-      'cure must tell such a read from one at an overloaded node, which the window has to hold back.',
-  },
-  {
     file: 'packages/tables/test/cql/drained-node.slow.test.ts',
     test: 'drain: clients of all protocols write: no request fails',
     seed: 422312226,

@@ -9,6 +9,7 @@ import { ACCESS_BUGS } from './planted/access'
 import { ATOMIC_BUGS } from './planted/atomic'
 import { AUTOPILOT_BUGS } from './planted/autopilot'
 import { BACKUP_BUGS } from './planted/backups'
+import { CALL_ORDER_BUGS } from './planted/call-order'
 import { CLOCK_BUGS } from './planted/clocks'
 import { COLLECTION_BUGS } from './planted/collections'
 import { CONTENTION_BUGS } from './planted/contention'
@@ -45,6 +46,7 @@ import { WATCH_BUGS } from './planted/watches'
 import { WRITE_BUGS } from './planted/writes'
 
 export const PLANTED_BUGS: readonly PlantedBug[] = [
+  ...CALL_ORDER_BUGS,
   ...WRITE_BUGS,
   ...DAMAGE_BUGS,
   ...READ_BUGS,

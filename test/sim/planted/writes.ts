@@ -1,6 +1,4 @@
 import { ConnectionPool } from '../../../packages/client/src/connection/connection-pool'
-import { DeferredCalls } from '../../../packages/client/src/dispatch/order/deferred-calls'
-import { KeyOrder } from '../../../packages/client/src/dispatch/order/key-order'
 import { Coordination } from '../../../packages/kv/src/replication/coordinator/coordination'
 import { Coordinator } from '../../../packages/kv/src/replication/coordinator/coordinator'
 import type { WriteOperation } from '../../../packages/kv/src/replication/coordinator/operation'
@@ -21,27 +19,6 @@ import { withOneLess } from './quorums'
 
 /** Bugs on the way of a write, from the client to its acknowledgement. */
 export const WRITE_BUGS: readonly PlantedBug[] = [
-  {
-    name: 'a call does not wait for earlier writes of its key',
-    rig: 'tests',
-    suites: ['test/sim/scenarios/call-order'],
-    tests: 'all kinds',
-    plant: () => replace(KeyOrder, 'enter', () => () => true),
-  },
-  {
-    name: 'a write does not wait for one with an unknown outcome',
-    rig: 'tests',
-    suites: ['test/sim/scenarios/call-order'],
-    tests: 'stalled node',
-    plant: () => replace(KeyOrder, 'noteUnknown', () => () => false),
-  },
-  {
-    name: 'a call overtakes the writes that a batch has not begun',
-    rig: 'tests',
-    suites: ['test/sim/scenarios/call-order'],
-    tests: 'long batch',
-    plant: () => replace(DeferredCalls, 'beginBefore', () => () => {}),
-  },
   {
     name: 'a write is acknowledged one replica early',
     needs: [],
