@@ -297,7 +297,7 @@ export function serialStateOf(cell: Buffer, at: number): SerialState {
 
 /**
  * Whether the cell must stay when its value is deleted or has expired, because it has the fence
- * that a client gave with its write. Without the cell, the key would accept a former holder's write.
+ * that a client gave with its write. Without the cell, a former holder could write the key.
  *
  * The fence of a lease need not stay, because the lease's record refuses late writes. The cells of
  * leases have an owner, or a precedence if the end of the lease has deleted them.
