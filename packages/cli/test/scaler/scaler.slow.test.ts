@@ -115,8 +115,8 @@ describe.each(SEEDS)('scaler, seed %i', (seed) => {
       west.site = { datacenter: 'west', join: east }
       west.setReplicas(2)
       await west.settle()
-      expect(describeScheme(status().scheme!)).toBe('east=2 (home), west=1')
-      expect(west.messages()).toContain('keyspace shop gets east=2 (home), west=1')
+      expect(describeScheme(status().scheme!)).toBe('east=2 (home), west=1 (home)')
+      expect(west.messages()).toContain('keyspace shop gets east=2 (home), west=1 (home)')
       // The founders also start with the values that keep them from founding another cluster.
       east.site = { datacenter: 'east', join: west }
       east.restart(1)

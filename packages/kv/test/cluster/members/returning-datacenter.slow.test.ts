@@ -64,7 +64,8 @@ describe('a lost datacenter', () => {
         }
         const index = await cluster.run(cluster.startNewcomer({ datacenter: 'east' }))
         const acceptLoss = when === 'during the move'
-        const { plan } = await west.begin({ add: ['east'], factors: { east: 1 }, acceptLoss })
+        const request = { add: ['east'], factors: { east: 1 }, home: ['west'], acceptLoss }
+        const { plan } = await west.begin(request)
         expect(plan!.notes).toEqual(['keyspace shop gets east=1, west=1 (home)'])
         await west.untilMoved()
 
