@@ -49,8 +49,8 @@ interface Decided {
   readonly decision: Decision
 }
 
-/** A round applies several changes to one value, one after the other. This is its result. */
-interface Round {
+/** A pass applies several changes to one value, one after the other. This is its result. */
+interface Pass {
   /** The changes whose functions were called, with what they returned or threw. */
   readonly asked: Decided[]
   /** The value to write; undefined if no function has returned a new value. */
@@ -65,8 +65,8 @@ const BATCH_CHANGES_MAX = 1_024
  * event loop.
  */
 const FUNCTION_WAIT_MS = 10
-/** The time limit for all functions of one round. It bounds the work that a conflict repeats. */
-const ROUND_MS = 100
+/** The time limit for all functions of one pass. It bounds the work that a conflict repeats. */
+const PASS_MS = 100
 /** An expiry this near may have passed by the nodes' clocks. */
 const EXPIRY_MARGIN_MS = 1_000
 /** A change fails after this many conflicts in a row with other clients' writes to its key. */
@@ -80,7 +80,7 @@ const CONFLICTS_MAX = 64
  * 1. Read the key. Changes that arrive from now on wait in the next queue, so no change sees a
  *    value that was read before the change was requested.
  * 2. Call the function of each change in turn. A change whose function is slow leaves the queue,
- *    and the changes behind it move to the next round.
+ *    and the changes behind it move to the next pass.
  * 3. Write the last result, on condition that the key has not changed since step 1. If another
  *    client has written first, the node's answer contains the new value: continue at 2.
  *
@@ -178,38 +178,38 @@ class ChangeQueue {
   }
 
   /**
-   * Calls each change's function in order. When the round runs out of time, or a change may have
+   * Calls each change's function in order. When the pass runs out of time, or a change may have
    * expired the key, the remaining changes return to the front of the queue.
    */
   private async decideAll(
     changes: readonly PendingChange[],
     found: GivenValue | undefined,
-  ): Promise<Round> {
-    const round: Round = { asked: [], next: undefined, slow: undefined }
+  ): Promise<Pass> {
+    const pass: Pass = { asked: [], next: undefined, slow: undefined }
     const { clock } = this.ports
-    const endMs = clock.monotonicMs() + ROUND_MS
+    const endMs = clock.monotonicMs() + PASS_MS
     let yieldAtMs = clock.monotonicMs() + FUNCTION_WAIT_MS
     for (const [i, change] of changes.entries()) {
       if (change.isOver) continue
-      const isLate = round.asked.length > 0 && clock.monotonicMs() > Math.min(endMs, yieldAtMs)
-      const expiryMs = round.next?.expiryMs ?? 0
+      const isLate = pass.asked.length > 0 && clock.monotonicMs() > Math.min(endMs, yieldAtMs)
+      const expiryMs = pass.next?.expiryMs ?? 0
       const isNewExpiry = expiryMs > 0 && expiryMs !== found?.expiryMs
       if (isLate || (isNewExpiry && expiryMs < this.calls.wallMs() + EXPIRY_MARGIN_MS)) {
         this.waiting.unshift(...changes.slice(i))
         break
       }
-      const asked = change.ask(round.next ?? found)
+      const asked = change.ask(pass.next ?? found)
       const decision = asked instanceof Promise ? await this.unlessSlow(change, asked) : asked
       if (asked instanceof Promise) yieldAtMs = clock.monotonicMs() + FUNCTION_WAIT_MS
       if (decision === undefined) {
-        round.slow = { change, decision: asked as Promise<Decision> }
+        pass.slow = { change, decision: asked as Promise<Decision> }
         this.waiting.unshift(...changes.slice(i + 1))
         break
       }
-      round.asked.push({ change, decision })
-      if ('next' in decision) round.next = decision.next ?? round.next
+      pass.asked.push({ change, decision })
+      if ('next' in decision) pass.next = decision.next ?? pass.next
     }
-    return round
+    return pass
   }
 
   /** Resolves to undefined if the change is slow. The time that a schema takes does not count. */
