@@ -1,4 +1,4 @@
-import { CassioClient, CassioError } from '@cassiopeia/client'
+import { CassioClient, CassioError, StoredValue } from '@cassiopeia/client'
 import { runImport } from '@cassiopeia/transfer'
 import { SerialService } from '../../../packages/kv/src/replication/paxos/serial-service'
 import { CallChains } from '../../../packages/kv/src/services/keys/call-chains'
@@ -167,6 +167,35 @@ scenario(
     expect(await client.get('order:99')).toBe(7)
   },
 )
+
+scenario('functions of transactions await other calls: those wait only briefly', async () => {
+  const options = { timeoutMs: 200 }
+  const slow = range(100).map(() =>
+    client.transaction(async (t) => {
+      await t.get('awaited')
+      await client.get('awaited', options)
+      await client.get('awaited', { ...options, consistency: 'ONE' })
+    }),
+  )
+  await Promise.all(slow)
+  const first = client.setMany(range(40).flatMap((i) => [['lapsed', i] as const]))
+  const updates = range(10).flatMap(() => [client.update('lapsed', () => 0), client.get('lapsed')])
+  const last = client.transaction(async (t) => {
+    t.set('lapsed', 'last')
+    await sleep(40)
+  })
+  await Promise.all([first, ...updates, last])
+  expect(await client.get('lapsed')).toBe('last')
+})
+
+scenario('a value cannot be decoded: the gets of a chain fail with that reason', async () => {
+  await client.set('junk', new StoredValue('messagePack', Buffer.from([0xc1])))
+  const gets = range(20).map(() => {
+    void client.set('junk', 1, { ifAbsent: true }).catch(() => {})
+    return client.get('junk').catch(({ code }) => code)
+  })
+  expect(new Set(await Promise.all(gets))).toEqual(new Set(['CASSIO_CORRUPT']))
+})
 
 scenario('a transaction is aborted in a shared commit: the next write stays', async () => {
   const outcomes = new Set<string>()

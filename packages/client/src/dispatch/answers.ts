@@ -186,12 +186,17 @@ export function readValue(cell: Buffer, at: number): unknown {
   try {
     return decodeValue(cellKind(cell, at), cell, cellValueAt(cell, at), cellValueEnd(cell, at))
   } catch (cause) {
-    if (cause instanceof CassioError) throw cause
-    const key = withoutKeyspace(cellKey(cell, at)).toString('utf8')
-    const message = `the value of ${JSON.stringify(key)} cannot be decoded`
-    const advice = "Write the key again. Its bytes can be read with { valueEncoding: 'stored' }."
-    throw new CassioError('CASSIO_CORRUPT', message, { advice }, { cause })
+    throw undecodableError(cellKey(cell, at), cause)
   }
+}
+
+/** The error for a value whose decoding has thrown `cause`. */
+export function undecodableError(wholeKey: Buffer, cause: unknown): CassioError {
+  if (cause instanceof CassioError) return cause
+  const key = withoutKeyspace(wholeKey).toString('utf8')
+  const message = `the value of ${JSON.stringify(key)} cannot be decoded`
+  const advice = "Write the key again. Its bytes can be read with { valueEncoding: 'stored' }."
+  return new CassioError('CASSIO_CORRUPT', message, { advice }, { cause })
 }
 
 /**

@@ -27,6 +27,8 @@ import {
  *                           ↑                               │
  *                           └───────────────────────────────┘
  *
+ * Before `admitting`, a call may also be `merged` into another, or wait `behindBarrier`.
+ *
  * A write has at most one live attempt. It is sent again only after the node has refused it or
  * answered CASSIO_TIMEOUT, or after the attempt's own deadline, when a node would drop the attempt.
  * So `awaitingDeadline` must last its whole time, while `backingOff` merely spares the nodes. Two

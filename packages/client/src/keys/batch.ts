@@ -58,7 +58,7 @@ export async function runAll<I, T>(
         if (inFlight > 0 && limits.isFull()) return
         batch.begin(next++)
       }
-      if (next === items.length || hasFailed) order?.deferred.delete(batch)
+      if (next === items.length || hasFailed) order?.deferred.delete(place!)
       if (inFlight === 0) resolve()
     }
     const run = async (index: number): Promise<void> => {
@@ -66,7 +66,7 @@ export async function runAll<I, T>(
       begun[index] = 1
       const item = items[index]!
       try {
-        const called = order?.deferred.callAs(first + index, call, item) ?? call(item)
+        const called = order?.deferred.callAs(place!.first + index, call, item) ?? call(item)
         settled[index] = { value: await called }
       } catch (error) {
         settled[index] = { error }
@@ -75,7 +75,7 @@ export async function runAll<I, T>(
       inFlight -= 1
       startMore()
     }
-    const first = order?.deferred.add(batch) ?? 0
+    const place = order?.deferred.add(batch)
     startMore()
   })
   if (hasFailed) throw batchError(settled, limits.isRead === true)

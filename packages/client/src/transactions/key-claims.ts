@@ -51,23 +51,22 @@ export class KeyClaims implements Claimant {
   /** Claims a key. @returns undefined if the key may be read at once. */
   untilReadable(key: Buffer, name: string): Promise<void> | undefined {
     const claim = this.claims.get(name) ?? this.claim(key, name)
-    return claim?.isReadable === false ? claim.changed() : undefined
+    if (claim === undefined || claim.isReadable) return undefined
+    return claim.hasLapsed ? this.catchUp(key, name) : claim.changed()
   }
 
   /** Called after each run of the function. @returns undefined if it may be committed at once. */
   untilWritable(keys: DraftedKeys): Promise<unknown> | undefined {
-    const pending: Claim[] = []
+    const pending: Promise<void>[] = []
     for (const [name, claim] of this.claims) {
-      if (claim.isDone || claim.mode === 'observe') continue
-      if (keys.get(name)?.next === undefined) this.order!.keepForReading(claim)
-      else if (!claim.isGranted) pending.push(claim)
+      const drafted = keys.get(name)
+      if (drafted?.next === undefined) {
+        if (!claim.isDone && claim.mode === 'claim') this.order!.keepForReading(claim)
+      } else if (!claim.isGranted) {
+        pending.push(claim.hasLapsed ? this.catchUp(drafted.key, name) : claim.untilGranted())
+      }
     }
-    if (pending.length === 0) return undefined
-    return Promise.all(
-      pending.map(async (claim) => {
-        while (!claim.isGranted) await claim.changed()
-      }),
-    )
+    return pending.length === 0 ? undefined : Promise.all(pending)
   }
 
   release(): void {
@@ -79,11 +78,23 @@ export class KeyClaims implements Claimant {
     const bytes = encodeKey(key)
     const name = bytes.toString('latin1')
     const known = this.claims.get(name)
-    if (known?.mode === 'claim') return key
+    if (known?.mode === 'claim' || known?.hasLapsed) return key
     this.claim(bytes, name)
     // An earlier run of the function has only read the key.
     if (known !== undefined) this.order!.release(known)
     return key
+  }
+
+  /**
+   * Waits for the earlier calls on a key whose claim has lapsed before its turn. The new claim then
+   * ends, since the function may wait for later calls in its next run too.
+   */
+  private async catchUp(key: Buffer, name: string): Promise<void> {
+    const claim = this.claim(key, name)
+    if (claim === undefined) return
+    await claim.untilGranted()
+    claim.hasLapsed = true
+    this.order!.release(claim)
   }
 
   private claim(key: Buffer, name: string): Claim | undefined {

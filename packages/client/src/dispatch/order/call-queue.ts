@@ -15,15 +15,13 @@ import { type Scheduled, UNSCHEDULED } from '../deadline-queue'
  *    repeated at another node, and so may be stuck on a healthy cluster.
  *
  * Entries wait only for entries with lower numbers, or for those that run already. So the queues of
- * a transaction's keys form no cycle. No call is ever failed for the sake of another.
+ * a transaction's keys form no cycle.
  */
 
 /** The age from which a call may be overtaken by calls with another need. */
 const OVERTAKE_MS = 250
 /** How long calls wait for transactions, as nodes do for a stuck one. */
 const CLAIM_MS_MAX = 1_000
-/** How long calls wait for a transaction's function, which may itself be waiting for them. */
-const FUNCTION_WAIT_MS = 10
 /** The most atomic calls in one chain: half of what a node accepts on a connection. */
 export const CHAIN_MAX = 128
 
@@ -45,8 +43,6 @@ export interface Entry {
   queue: CallQueue | undefined
   /** Until this time the entry waits for other queues. */
   gateMs: number
-  /** Set for a claim: see `Claimant`. */
-  readonly claimant?: { readonly busySinceMs: number }
 }
 
 /** An attempt of a failed write, which a node may carry out until its deadline. */
@@ -65,6 +61,8 @@ export class KeyState implements Scheduled {
   wakeMs = UNSCHEDULED.wakeMs
   index = UNSCHEDULED.index
   readonly queues: CallQueue[] = []
+  /** The claims in its queues. */
+  readonly claims = new Set<Entry>()
   /** The entry that was added last. */
   last: Entry | undefined
   /** The last entry whose need was unknown. Until it ends, later entries join its queue. */
@@ -93,7 +91,7 @@ export class KeyState implements Scheduled {
 
 /** The calls on one key that have the same need. */
 export class CallQueue {
-  /** Sorted by number. An entry that ends while it waits stays until it reaches the front. */
+  /** In the order of their calls. An entry that ends while it waits stays until it reaches the front. */
   readonly waiting: Entry[] = []
   readonly running = new Set<Entry>()
   /** How many of the waiting and running entries are writes or holds. */
@@ -130,6 +128,7 @@ export class CallQueue {
     this.calledMs = calledMs
     if (mode !== 'read') this.writeCalledMs = calledMs
     if (isWriting(mode)) this.writes += 1
+    else if (mode !== 'read') this.key.claims.add(entry)
   }
 
   /** Only the claim of a transaction that has been running for a while passes other entries. */
@@ -169,6 +168,7 @@ export class CallQueue {
   remove(entry: Entry): void {
     if (!this.running.delete(entry)) this.observers?.delete(entry)
     if (isWriting(entry.mode)) this.writes -= 1
+    else this.key.claims.delete(entry)
     invariant(this.writes >= 0, 'an entry leaves its queue once')
   }
 
@@ -215,8 +215,8 @@ export class CallQueue {
   /** When time alone may let the first waiting entry begin; Infinity if it cannot. */
   wakeMs(nowMs: number): number {
     const gateMs = this.waiting[0]?.gateMs ?? 0
-    if (this.claimedSinceMs <= nowMs) return nowMs + FUNCTION_WAIT_MS
-    return gateMs > nowMs ? gateMs : Number.POSITIVE_INFINITY
+    const claimEndMs = this.claimedSinceMs + CLAIM_MS_MAX
+    return gateMs > nowMs ? Math.min(gateMs, claimEndMs) : claimEndMs
   }
 
   private isClaimedFor({ mode }: Entry): boolean {
@@ -227,12 +227,9 @@ export class CallQueue {
   /** Rule 3. The transactions go on without these claims. */
   private endClaims(nowMs: number): void {
     this.claimedSinceMs = Math.min(this.claimedSinceMs, nowMs)
-    const waitedMs = nowMs - this.claimedSinceMs
-    if (waitedMs < FUNCTION_WAIT_MS) return
-    for (const claim of [...this.running, ...(this.observers ?? [])]) {
-      if (claim.claimant === undefined) continue
-      const isBusy = nowMs >= claim.claimant.busySinceMs + FUNCTION_WAIT_MS
-      if (!isBusy && waitedMs < CLAIM_MS_MAX) continue
+    if (nowMs < this.claimedSinceMs + CLAIM_MS_MAX) return
+    const running = this.mode === 'claim' ? this.running : []
+    for (const claim of [...running, ...(this.observers ?? [])]) {
       claim.isDone = true
       this.remove(claim)
     }

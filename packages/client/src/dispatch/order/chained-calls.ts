@@ -18,8 +18,8 @@ import { entryOf, publicStamp } from '../../atomic/conditions'
 import { KEYSPACE_LEVEL } from '../../call-options'
 import type { ClusterView } from '../../connection/cluster-view'
 import type { Body } from '../../connection/request'
-import { AnswerShape, isEntryShape, isStoredShape } from '../answers'
-import type { Operation, Plain } from '../operation'
+import { AnswerShape, isEntryShape, isStoredShape, undecodableError } from '../answers'
+import type { Operation } from '../operation'
 import { hasTimestamp } from './merged-writes'
 
 /**
@@ -68,13 +68,18 @@ export function unchain(call: Operation): void {
   call.groupMax = 1
 }
 
-/** Turns the answer to a chained call into that of the plain call. @throws as `entryOf` does. */
-export function plainAnswer({ stamp, found }: SerialAnswer, { shape, required }: Plain): unknown {
+/** Turns the answer to a chained call into that of the plain call. @throws as `readValue` does. */
+export function plainAnswer({ stamp, found }: SerialAnswer, call: Operation): unknown {
+  const { shape, required } = call.plain!
   if (shape === AnswerShape.receipt)
     return { stamp: publicStamp(stamp), acknowledged: required, required, superseded: false }
   if (shape === AnswerShape.presence) return found !== undefined
-  const entry = found && entryOf(found, publicStamp(stamp), isStoredShape(shape))
-  return isEntryShape(shape) ? entry : entry?.value
+  try {
+    const entry = found && entryOf(found, publicStamp(stamp), isStoredShape(shape))
+    return isEntryShape(shape) ? entry : entry?.value
+  } catch (cause) {
+    throw undecodableError(call.routedKey!, cause)
+  }
 }
 
 /** Reads of a collection's items that a chain has left behind. Later calls must not affect them. */

@@ -8,17 +8,69 @@ export interface CallBatch {
   begin(index: number): void
 }
 
-interface Listing {
-  /** The number of the batch's first call. */
+/** A batch with its place among the client's calls. */
+export interface Deferred {
+  readonly batch: CallBatch
+  /** The number of its first call. The others follow without gaps. */
   readonly first: number
-  /** The indexes of its calls by key id. */
-  byKey: Map<number, number[]> | undefined
+  /** The keys under which it is listed. */
+  readonly keyIds: number[]
+}
+
+/** Batches by their keys. A batch's keys are listed only when a later call arrives. */
+class BatchIndex {
+  /** Oldest first. */
+  private readonly unlisted = new Set<Deferred>()
+  private readonly byKey = new Map<number, Map<Deferred, number[]>>()
+
+  get isEmpty(): boolean {
+    return this.unlisted.size + this.byKey.size === 0
+  }
+
+  add(deferred: Deferred): void {
+    this.unlisted.add(deferred)
+  }
+
+  delete(deferred: Deferred): void {
+    this.unlisted.delete(deferred)
+    for (const keyId of deferred.keyIds.splice(0)) {
+      const batches = this.byKey.get(keyId)
+      if (batches?.delete(deferred) && batches.size === 0) this.byKey.delete(keyId)
+    }
+  }
+
+  /** Begins the calls on a key of the batches that were made before the call with this number. */
+  beginBefore(number: number, keyId: number): void {
+    const isEarlier = ({ first, batch }: Deferred) => first + batch.size <= number
+    for (const deferred of this.unlisted) {
+      if (!isEarlier(deferred)) break
+      this.list(deferred)
+    }
+    const batches = this.byKey.get(keyId)
+    for (const [deferred, indexes] of batches ?? []) {
+      if (!isEarlier(deferred)) break
+      batches!.delete(deferred)
+      if (batches!.size === 0) this.byKey.delete(keyId)
+      for (const index of indexes) deferred.batch.begin(index)
+    }
+  }
+
+  private list(deferred: Deferred): void {
+    this.unlisted.delete(deferred)
+    for (const [keyId, index] of deferred.batch.rest()) {
+      const batches = this.byKey.get(keyId) ?? new Map<Deferred, number[]>()
+      this.byKey.set(keyId, batches)
+      if (batches.get(deferred)?.push(index) !== undefined) continue
+      batches.set(deferred, [index])
+      deferred.keyIds.push(keyId)
+    }
+  }
 }
 
 /**
  * Numbers a client's calls in the order in which the program makes them, and keeps later calls from
  * overtaking those that a batch has not begun: such a call begins the batch's calls of its key
- * first. A batch's keys are listed only when a later call arrives.
+ * first.
  */
 export class DeferredCalls {
   /**
@@ -29,8 +81,8 @@ export class DeferredCalls {
   private count = 0
   /** The number of the call that a batch is making now; otherwise 0. */
   private current = 0
-  /** The batches, oldest first. */
-  private readonly batches = new Map<CallBatch, Listing>()
+  private readonly reads = new BatchIndex()
+  private readonly writes = new BatchIndex()
 
   /** The number of a call that is being made. Numbers are unique, and begin at 1. */
   nextNumber(): number {
@@ -39,16 +91,15 @@ export class DeferredCalls {
     return current || ++this.count
   }
 
-  /** @returns the number of the batch's first call. The others follow without gaps. */
-  add(batch: CallBatch): number {
-    const first = this.count + 1
+  add(batch: CallBatch): Deferred {
+    const deferred = { batch, first: this.count + 1, keyIds: [] }
     this.count += batch.size
-    this.batches.set(batch, { first, byKey: undefined })
-    return first
+    this.indexOf(batch).add(deferred)
+    return deferred
   }
 
-  delete(batch: CallBatch): void {
-    this.batches.delete(batch)
+  delete(deferred: Deferred): void {
+    this.indexOf(deferred.batch).delete(deferred)
   }
 
   /** Makes the call of a batch that has this number. */
@@ -63,27 +114,15 @@ export class DeferredCalls {
 
   /** Begins the deferred calls of a key that the call with this number must follow. */
   beginBefore(number: number, keyId: number, isRead: boolean): void {
-    if (this.batches.size === 0) return
-    for (const [batch, listing] of this.batches) {
-      if (listing.first + batch.size > number) return
-      if (isRead && batch.isRead) continue
-      listing.byKey ??= listKeys(batch)
-      const indexes = listing.byKey.get(keyId)
-      if (indexes === undefined) continue
-      listing.byKey.delete(keyId)
-      const wasEarly = this.isBeginningEarly
-      this.isBeginningEarly = true
-      for (const index of indexes) batch.begin(index)
-      this.isBeginningEarly = wasEarly
-    }
+    const { reads, writes, isBeginningEarly } = this
+    if (writes.isEmpty && (isRead || reads.isEmpty)) return
+    this.isBeginningEarly = true
+    writes.beginBefore(number, keyId)
+    if (!isRead) reads.beginBefore(number, keyId)
+    this.isBeginningEarly = isBeginningEarly
   }
-}
 
-function listKeys(batch: CallBatch): Map<number, number[]> {
-  const byKey = new Map<number, number[]>()
-  for (const [keyId, index] of batch.rest()) {
-    if (byKey.has(keyId)) byKey.get(keyId)!.push(index)
-    else byKey.set(keyId, [index])
+  private indexOf({ isRead }: CallBatch): BatchIndex {
+    return isRead ? this.reads : this.writes
   }
-  return byKey
 }

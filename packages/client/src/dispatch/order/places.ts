@@ -50,6 +50,8 @@ export class Claim extends Place {
   isReadable = false
   /** Whether the earlier reads have ended too. */
   isGranted = false
+  /** Whether it was released because its function awaited something else. */
+  hasLapsed = false
   private waiters: (() => void)[] = []
 
   constructor(readonly claimant: Claimant) {
@@ -59,6 +61,10 @@ export class Claim extends Place {
   /** Resolves when `isReadable` or `isGranted` has become true. */
   changed(): Promise<void> {
     return new Promise((resolve) => this.waiters.push(resolve))
+  }
+
+  async untilGranted(): Promise<void> {
+    while (!this.isGranted) await this.changed()
   }
 
   allowReading(): void {

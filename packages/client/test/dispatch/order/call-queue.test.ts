@@ -18,10 +18,8 @@ function openKey() {
     return begun
   }
   const call = (mode: Mode, need = QUORUM, nowMs = 0, more: Partial<Entry> = {}) => {
-    const isClaim = mode === 'claim' || mode === 'observe'
-    const claimant = isClaim && { claimant: { busySinceMs: Number.POSITIVE_INFINITY } }
     const number = entries.length + 1
-    const entry = { number, mode, isDone: false, queue: undefined, gateMs: 0, ...claimant, ...more }
+    const entry = { number, mode, isDone: false, queue: undefined, gateMs: 0, ...more }
     entries.push(entry)
     key.queueFor(need).add(entry, nowMs)
     key.queueFor(need).wait(entry)
@@ -101,15 +99,13 @@ test('call queue: the key has a stray: writes of every need wait, and reads do n
   expect(advance(60_000)).toEqual([1, 2])
 })
 
-test.each([
-  ['is stuck', Number.POSITIVE_INFINITY, 1_000],
-  ['awaits something else', 0, 10],
-])('call queue: a transaction %s: its claim ends', (_, busySinceMs, waitMs) => {
-  const { call, advance } = openKey()
-  call('claim', QUORUM, 0, { claimant: { busySinceMs } })
+test('call queue: a transaction is stuck: a call waits one second for its claim', () => {
+  const { key, call, advance } = openKey()
+  call('claim', QUORUM, 0)
   call('read', QUORUM, 500)
-  expect(advance(500 + waitMs - 1)).toEqual([1])
-  expect(advance(500 + waitMs)).toEqual([1, 2])
+  expect(key.queueFor(QUORUM).wakeMs(500)).toBe(1_500)
+  expect(advance(1_499)).toEqual([1])
+  expect(advance(1_500)).toEqual([1, 2])
 })
 
 test('call queue: a transaction touches the key late: it goes before the calls made after it', () => {
