@@ -102,39 +102,6 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
       'and the key goes back to its distant first replica: a quarter of its calls exceed 20 ms.',
   },
   {
-    file: 'test/sim/slow-nodes/transfers.test.ts',
-    test: 'transfers: seeds: calls that have their replicas succeed',
-    seed: 26,
-    isStaged: true,
-    symptom: /between nodes.*: conditional set.*CASSIO_TIMEOUT.*no success within/,
-    cause:
-      'A node forwards a large conditional write with half of the time that is left, and sends ' +
-      'it again with half of the rest (`Forwarder.askUntilSilent`). On a slow link each copy ' +
-      'arrives after its deadline, and delays the next. A cure must not send the value again.',
-  },
-  {
-    file: 'test/sim/slow-nodes/transfers.test.ts',
-    test: 'transfers: seeds: calls that have their replicas succeed',
-    seed: 689176569,
-    isStaged: true,
-    symptom: /nodes, too slow for a round.*behind conditional.*: set(Many)?: .*no majority/,
-    cause:
-      'Each step of a round has `ANSWER_MS`, and a prepare is answered with the whole value. At ' +
-      '45 kB/s a value of 250 kB takes longer, so no round ends, and the promise stays open. The ' +
-      'retry of a plain write then needs a round too, and `SerialService.finishOld` keeps the link ' +
-      'full. The key takes such writes again within 6 s after the link has recovered.',
-  },
-  {
-    file: 'test/sim/slow-nodes/transfers.test.ts',
-    test: 'transfers: seeds: calls that have their replicas succeed',
-    seed: 835871707,
-    isStaged: true,
-    symptom: /nodes, too slow for a round.*: set(Many)?: .*fewer than 3 replicas have answered/,
-    cause:
-      'The retry of a write at ALL first asks each replica for its cell (`collectWeakWrite`). That ' +
-      'step has `ANSWER_MS` too, and its answer carries the whole value.',
-  },
-  {
     file: 'packages/tables/test/cql/drained-node.slow.test.ts',
     test: 'drain: clients of all protocols write: no request fails',
     seed: 422312226,

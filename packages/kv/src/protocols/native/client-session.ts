@@ -146,6 +146,7 @@ export class ClientSession implements LinkOwner, Requester {
   /** Whether the client itself closes the connection when the node stops. */
   readonly knowsLeaving: boolean
   readonly onOverdue: Requester['onOverdue']
+  readonly isRetrying = true
   private readonly gate: RequestGate
   private readonly waiting: WaitingRequests
   private readonly connectedAtMs: number

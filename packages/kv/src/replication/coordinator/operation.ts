@@ -42,6 +42,8 @@ export interface Requester {
    * node since, so its writes get no higher stamp any more.
    */
   readonly hasGivenUp?: boolean | undefined
+  /** Whether the client retries a write after its deadline, as the SDK does. */
+  readonly isRetrying?: boolean | undefined
   /** Returns the span of a request that is traced. */
   spanOf?(token: CallToken): Span | undefined
   /** @param stamps Contains the write's stamp at offset `at`. Valid during the call only. */

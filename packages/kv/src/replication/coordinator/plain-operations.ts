@@ -80,10 +80,17 @@ export function answerPlain(
   const { plain, isRepeat = false } = fieldsOf<PlainCall>(params)
   const { key, cell, tried } = fieldsOf<PlainWrite & { readonly key: Buffer }>(plain)
   if (Buffer.isBuffer(key)) return runRead(serial, key, deadlineMs)
-  const { tokens, sent, sentVersion } = fieldsOf<PlainWrite['tried']>(tried)
+  const { tokens, sent, sentVersion, freshFrom } = fieldsOf<PlainWrite['tried']>(tried)
   if (!isCell(cell) || !areStamps(tokens) || tokens.length === 0 || !areStamps(sent))
     return undefined
-  const known = { tokens, isRepeat: sent.length > 0, sent, sentVersion }
+  if (freshFrom != null && !areStamps([freshFrom + NEVER])) return undefined
+  const known = {
+    tokens,
+    isRepeat: sent.length > 0,
+    sent,
+    sentVersion,
+    freshFrom: freshFrom ?? undefined,
+  }
   return runWrite(serial, { cell: cell!, tried: known }, isRepeat, deadlineMs)
 }
 
@@ -187,7 +194,10 @@ export interface PlainWrite {
   /** The caller must not change this buffer afterwards. */
   readonly cell: Buffer
   /** Keeps the write from being applied twice. `Task` explains the fields. */
-  readonly tried: Pick<OperationOptions, 'tokens' | 'isRepeat' | 'sent' | 'sentVersion'>
+  readonly tried: Pick<
+    OperationOptions,
+    'tokens' | 'isRepeat' | 'sent' | 'sentVersion' | 'freshFrom'
+  >
   readonly requester: Requester
   readonly token: number
   readonly deadlineMs: number
@@ -215,7 +225,8 @@ export function writeAsSerial(
       isRepeat: tried.sent === undefined,
     }
     const call = { method: 'serial', params, homeRequest, bytes: cell.length } as const
-    return serial.forwarder.runNamed({ ...call, isPlain: true }, runHere).catch((error) => {
+    const terms = { isPlain: true, isOneAttempt: requester.isRetrying === true }
+    return serial.forwarder.runNamed({ ...call, ...terms }, runHere).catch((error) => {
       throw tried.isRepeat === true ? asUnknown(error) : error
     })
   }

@@ -23,6 +23,10 @@ export class TimedRequester implements Requester {
     return this.inner.hasGivenUp
   }
 
+  get isRetrying(): boolean | undefined {
+    return this.inner.isRetrying
+  }
+
   spanOf(token: number): Span | undefined {
     return this.inner.spanOf?.(token)
   }

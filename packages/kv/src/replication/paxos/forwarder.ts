@@ -30,8 +30,13 @@ export interface ForwardedCall {
   /** Set if the call comes from outside the key's home (the datacenters that run Paxos). */
   readonly carried?: CarriedCells
   readonly isRead?: boolean
-  /** The call is a plain write. The SDK gives these little time, and repeats them itself. */
+  /** The call is a plain write. */
   readonly isPlain?: boolean
+  /**
+   * The caller tries again elsewhere after the deadline, as the SDK does. So the other node gets all
+   * the time. Otherwise it gets half, and this node needs the rest if the other one is lost.
+   */
+  readonly isOneAttempt?: boolean
 }
 
 /** What has become of a forwarded call. */
@@ -63,11 +68,6 @@ export interface ForwarderParts {
 const GRACE_MS = 20
 /** A call with less time left than this is not retried at the node that it was forwarded to. */
 const ASKED_MS_MIN = 100
-/**
- * A leader that was heard during a call counts as silent only after this much silence, or after
- * half of the call's time if that is less.
- */
-const SILENT_MS_MIN = 500
 /** With several home datacenters, a change of leaders costs more than a lag below this. */
 const WIDE_LAG_MS_MAX = 500
 /** A read is not forwarded for longer than this, since the leader may hang. */
@@ -108,7 +108,7 @@ export class Forwarder {
     const { method, params, homeRequest, bytes, carried } = call
     if (method === 'lease-at-home') {
       const replica = this.homeReplicaOf(homeRequest.keys[0]!)
-      return replica && this.askNamed(replica, call, params)
+      return replica && this.askNamed(replica, call)
     }
     if (method === 'serial') {
       const leader = this.leaderOf(homeRequest.keys[0]!)
@@ -118,7 +118,7 @@ export class Forwarder {
       // A plain write is retried soon after its leader has hung, before gossip notices that.
       const isRetry = call.isPlain === true && (params as { isRepeat?: boolean }).isRepeat === true
       const silentMs = this.parts.time.nowMs - (leader.link?.lastReceivedMs ?? 0)
-      return isRetry && silentMs > ASKED_MS_MIN ? undefined : this.askUntilSilent(leader, call)
+      return isRetry && silentMs > ASKED_MS_MIN ? undefined : this.askLeader(leader, call)
     }
     const leader = this.parts.home()?.leaderFor(homeRequest.keys)
     const node = this.passesOn ? (leader ?? this.meetingNodeFor(homeRequest)) : undefined
@@ -132,7 +132,8 @@ export class Forwarder {
     const { nowMs } = this.parts.time
     const untilMs = nowMs + Math.min(FORWARDED_READ_MS, (deadlineMs - nowMs) / 2)
     const homeRequest = { keys: [key], deadlineMs: untilMs }
-    return this.forward({ method: 'serial', params, homeRequest, bytes: 0, isRead: true })
+    const terms = { bytes: 0, isRead: true, isOneAttempt: true }
+    return this.forward({ method: 'serial', params, homeRequest, ...terms })
   }
 
   /**
@@ -235,70 +236,42 @@ export class Forwarder {
     return seat === undefined ? undefined : view.peers[seat]
   }
 
-  /**
-   * Retries at the leader as long as it is responsive. If this node ran the call instead, its
-   * rounds would conflict with the leader's and delay both.
-   */
-  private async askUntilSilent(leader: PeerLink, call: ForwardedCall): Promise<Outcome> {
+  private async askLeader(leader: PeerLink, call: ForwardedCall): Promise<Outcome> {
     this.inFlight += 1
     try {
-      let { isRepeat = false } = call.params as { readonly isRepeat?: boolean }
-      const firstMs = this.parts.time.refresh()
-      const silentMs = Math.min(SILENT_MS_MIN, (call.homeRequest.deadlineMs - firstMs) / 2)
-      for (let mayBeDone = false; ; mayBeDone = call.isRead !== true) {
-        const beganMs = this.parts.time.refresh()
-        const outcome = await this.askNamed(leader, call, { ...call.params, isRepeat })
-        if (outcome.is === 'done') return outcome
-        if (call.isPlain === true && outcome.mayRunHere && this.leftMs(call) < GRACE_MS) {
-          const error = new CassioError('CASSIO_TIMEOUT', outcome.error.message, {
-            applied: 'unknown',
-          })
-          return { is: 'unknown', error, mayRunHere: false }
-        }
-        const recentMs = Math.min(beganMs, this.parts.time.refresh() - silentMs)
-        // A leader that has sent nothing since the first attempt began is silent in any case.
-        const sinceMs = Math.max(firstMs, recentMs)
-        const isResponsive = leader.open && leader.link!.lastReceivedMs > sinceMs
-        if (!isResponsive || !outcome.mayRunHere || !isUnanswered(outcome.error.code)) {
-          const error = mayBeDone ? errorOfRepeat(outcome.error) : outcome.error
-          return error.applied === 'unknown' ? { ...outcome, is: 'unknown', error } : outcome
-        }
-        if (call.homeRequest.deadlineMs - beganMs < ASKED_MS_MIN) {
-          const { message, applied } = outcome.error
-          const error = new CassioError('CASSIO_TIMEOUT', message, { applied })
-          return { ...outcome, error, mayRunHere: false }
-        }
-        isRepeat = true
-      }
+      return await this.askNamed(leader, call)
     } finally {
       this.inFlight -= 1
     }
   }
 
-  /** Sends a call that has a name. The node gets half of the time left, and a retry the rest. */
-  private async askNamed(node: PeerLink, call: ForwardedCall, params: object): Promise<Outcome> {
+  /** Sends a call that has a name. See `ForwardedCall.isOneAttempt` for its time limit. */
+  private async askNamed(node: PeerLink, call: ForwardedCall): Promise<Outcome> {
     const { calls, time, ports } = this.parts
-    const { method, carried, bytes } = call
+    const { method, params, carried, bytes, isOneAttempt = false } = call
     const leftMs = call.homeRequest.deadlineMs - time.nowMs
-    const givenMs = Math.max(
-      1,
-      call.isPlain && leftMs < SILENT_MS_MIN ? leftMs - GRACE_MS : leftMs / 2,
-    )
+    const givenMs = Math.max(1, leftMs / 2, isOneAttempt ? leftMs - GRACE_MS : 0)
     const endMs = time.nowMs + givenMs
     try {
       const answer = await (carried === undefined
-        ? calls.call(node, method, params, givenMs, call.isPlain === true ? GRACE_MS : 0)
+        ? calls.call(node, method, params, givenMs, GRACE_MS)
         : this.parts.home()!.send(node, { ...carried, method: 'serial', params }, bytes, endMs))
       return { is: 'done', answer }
     } catch (thrown) {
       const error = thrown as CassioError
       // The next attempt need not be a repeat, which fails if the key has forgotten its past.
       if (call.isPlain === true && isLateAndUndone(error)) {
-        if (this.leftMs(call) >= ASKED_MS_MIN) return this.askNamed(node, call, params)
+        if (this.leftMs(call) >= ASKED_MS_MIN) return this.askNamed(node, call)
         return { is: 'not-done', error, mayRunHere: false }
       }
       const isLost = isUnanswered(error.code) && !error.isFinal
-      if (isLost) await sleep(ports.timers, Math.max(0, endMs + GRACE_MS - time.refresh()))
+      if (isLost && call.isRead !== true) {
+        await sleep(ports.timers, Math.max(0, endMs + GRACE_MS - time.refresh()))
+        if (this.leftMs(call) < GRACE_MS) {
+          const late = new CassioError('CASSIO_TIMEOUT', error.message, { applied: 'unknown' })
+          return { is: 'unknown', error: late, mayRunHere: false }
+        }
+      }
       // CASSIO_STAMP_AHEAD may mean that the other node's clock is wrong. For an atomic call, it
       // may instead mean that the call's name (a stamp) is ahead, so check the node's clock again.
       // If the link was idle, a wrong clock has only come to light with this call's handshake.

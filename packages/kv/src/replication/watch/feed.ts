@@ -60,6 +60,7 @@ interface Followed {
   coveredMs: number
   /** When the member last turned out to have lost changes. */
   lostMs: number
+  lostWallMs: number
   /** Whether its latest request has been answered. Undefined until the first one has ended. */
   isAnswering: boolean | undefined
   /** Whether a long poll waits at the member, and whether a `probe` is in flight as well. */
@@ -185,6 +186,7 @@ export class Feed {
     const journals = {
       coveredMs: (id: string) => this.members.get(id)?.coveredMs ?? NEVER,
       lostMs: (id: string) => this.members.get(id)?.lostMs ?? NEVER,
+      lostWallMs: (id: string) => this.members.get(id)?.lostWallMs ?? NEVER,
     }
     this.votes =
       'table' in filter
@@ -297,6 +299,7 @@ export class Feed {
       answeredMs: this.ports.nowMs(),
       coveredMs: NEVER,
       lostMs: NEVER,
+      lostWallMs: NEVER,
       isAnswering: undefined,
       isHolding: false,
       isProbed: false,
@@ -431,6 +434,7 @@ export class Feed {
     const isBehind = member.cursor === undefined && this.isStarted
     if (answer.isCutOff || isNew || isBehind) {
       member.lostMs = nowMs
+      member.lostWallMs = answer.wallMs ?? NEVER
       if (!this.scope.wasJoining(id, answer.epoch)) this.onLoss(id, member, nowMs)
     }
     const { journal, number } = answer.next

@@ -1,4 +1,12 @@
-import { invariant, KeyMap, momentOf, NO_STAMP, quorum, type StampText } from '@cassiopeia/protocol'
+import {
+  invariant,
+  KeyMap,
+  momentOf,
+  NO_STAMP,
+  quorum,
+  type StampText,
+  stampTextMs,
+} from '@cassiopeia/protocol'
 
 /**
  * Decides which versions of one key a watch reports, and when. Pure.
@@ -113,6 +121,8 @@ export interface Journals {
   coveredMs(id: string): number
   /** When the member last turned out to have lost changes. */
   lostMs(id: string): number
+  /** The same by the member's wall clock. */
+  lostWallMs(id: string): number
 }
 
 /** A version, and the time by which some replica had it. */
@@ -149,7 +159,10 @@ export interface Question {
   readonly isPlain: boolean
 }
 
-/** The replicas that make up a round's majority take its cell within this time of each other. */
+/**
+ * The replicas that make up a round's majority take its cell within this time of each other, unless
+ * a slow link delays the cell. Then only the ballot says when the first one may have taken it.
+ */
 const ROUND_MS_MAX = 2_000
 /**
  * Under rule 7, an overwritten version waits `SILENCE_MS_MAX` for silent replicas, which is longer
@@ -307,6 +320,7 @@ export class KeyVersions {
     invariant(newer.stamp > version.stamp, 'only a newer version overwrites another')
     const coversAll = (id: string) =>
       journals.lostMs(id) <= version.absentMs - ROUND_MS_MAX &&
+      (version.isIndirect || journals.lostWallMs(id) < stampTextMs(version.stamp)) &&
       ((this.shown.get(id) ?? NO_STAMP) >= newer.stamp || journals.coveredMs(id) > newer.cameMs)
     const silent = replicas.ids.filter((id) => !coversAll(id))
     const unnamed = version.takers.get(undefined) ?? []

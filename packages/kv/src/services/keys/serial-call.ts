@@ -92,7 +92,16 @@ function forwardedCall(params: SerialParams, deadlineMs: number): ForwardedCall 
   const { key, command } = params
   const homeRequest = { keys: [key], deadlineMs }
   const isRead = command.do === 'get' || command.do === 'check'
-  return { method: 'serial', params, homeRequest, bytes: givenBytesOf(command), isRead }
+  const bytes = givenBytesOf(command)
+  // The SDK gives a read all of its time, and a change only that of one attempt.
+  return {
+    method: 'serial',
+    params,
+    homeRequest,
+    bytes,
+    isRead,
+    isOneAttempt: command.do !== 'get',
+  }
 }
 
 /**

@@ -13,11 +13,13 @@ class Key {
   readonly versions = new KeyVersions(REPLICAS, {
     coveredMs: (id) => this.coveredMs.get(id) ?? Number.NEGATIVE_INFINITY,
     lostMs: (id) => this.lostMs.get(id) ?? Number.NEGATIVE_INFINITY,
+    lostWallMs: (id) => this.lostWallMs.get(id) ?? Number.NEGATIVE_INFINITY,
   })
   readonly ready: number[] = []
   readonly parents: number[] = []
   readonly coveredMs = new Map<string, number>()
   readonly lostMs = new Map<string, number>()
+  readonly lostWallMs = new Map<string, number>()
   private nowMs = 0
 
   /**
@@ -116,6 +118,15 @@ test.each<[string, string, (key: Key) => Key]>([
       key.lostMs.set('b', 0)
       // Replica a is heard long after that loss.
       return key.poll('bc', 9_000).show('a5<0 a6 b6 c6').poll('abc', 6_000)
+    },
+  ],
+  [
+    'that one lost its journal long before a slow link brought the cell to the other',
+    '6 gap',
+    (key) => {
+      key.lostMs.set('b', 0)
+      key.lostWallMs.set('b', 1)
+      return key.poll('abc', 9_000).show('a5<0 a6 b6 c6').poll('abc', 6_000)
     },
   ],
   ['an earlier node alone shows it', 'waits', (key) => key.show('a5?').poll('abc')],

@@ -9,7 +9,7 @@ import type { PeerCalls } from '../../../base/transport/peer-calls'
 import type { PeerLink } from '../../../base/transport/peer-link'
 import { PeerInterface } from '../../../cluster/topology/peer-interface'
 import type { StepService } from '../acceptor/step-service'
-import { ANSWER_MS, askReplica, Step, StepAnswer, StepKind } from '../steps/step'
+import { askReplica, STEP_MS_MIN, Step, StepAnswer, StepKind } from '../steps/step'
 import { isCell, isKey } from '../steps/step-format'
 
 /**
@@ -64,7 +64,7 @@ export const SERIAL_PEERS = new PeerInterface<SerialPeer>(
   {
     prepare: {
       method: 'serial-prepare',
-      timeoutMs: ANSWER_MS,
+      timeoutMs: STEP_MS_MIN,
       isCall: ({ key, ballot }) => isKey(key) && isStamp(ballot),
       isAnswer: (answer) => {
         const { above, cell, fenceMs } = fieldsOf(answer)
@@ -73,24 +73,24 @@ export const SERIAL_PEERS = new PeerInterface<SerialPeer>(
     },
     accept: {
       method: 'serial-accept',
-      timeoutMs: ANSWER_MS,
+      timeoutMs: STEP_MS_MIN,
       isCall: ({ cell, next, parent }) => isCell(cell) && isStampOrNone(next) && isParent(parent),
       isAnswer: (answer) => answer !== null && isStampOrNone(fieldsOf(answer).above),
     },
     acceptChange: {
       method: 'serial-accept-change',
-      timeoutMs: ANSWER_MS,
+      timeoutMs: STEP_MS_MIN,
       isCall: ({ key }) => isKey(key),
     },
     look: {
       method: 'serial-look',
-      timeoutMs: ANSWER_MS,
+      timeoutMs: STEP_MS_MIN,
       isCall: ({ key }) => isKey(key),
       isAnswer: (answer) => answer !== null && isCellOrNone(fieldsOf(answer).cell),
     },
     spread: {
       method: 'serial-spread',
-      timeoutMs: ANSWER_MS,
+      timeoutMs: STEP_MS_MIN,
       isCall: ({ cell, parent }) => isCell(cell) && isParent(parent),
     },
   },

@@ -96,6 +96,7 @@ export class OutsideReplicas {
   private offer(cell: Buffer, level: ConsistencyCode, deadlineMs: number) {
     return this.askUntilMet(cellKey(cell, 0), level, deadlineMs, async (peer, look) => {
       const accept = stepWith(StepKind.accept, look, cell)
+      accept.deadlineMs = deadlineMs
       let refusal: unknown
       try {
         if ((await askReplica(peer, accept)).above === undefined) return
@@ -128,6 +129,7 @@ export class OutsideReplicas {
       const seats = seatsAmong(row, outside.replicas)
       const replicas = seats.map((seat) => acceptorAt(view, seat))
       const look = new Step(StepKind.look, view.map.epoch, partition, key)
+      look.deadlineMs = deadlineMs
       const asked = { replicas, quorum: quorumAmong(row, outside, seats) }
       const verdict = await within(
         timers,

@@ -38,7 +38,7 @@ export async function awaitReplicas(
   const leftMs = () => deadlineMs - time.refresh()
   for (let polls = 0; leftMs() > 0; polls += 1) {
     if (parts.isClosed()) return false
-    const poll = haveEnough(key, isNewEnough, parts).catch(() => false)
+    const poll = haveEnough(key, isNewEnough, deadlineMs, parts).catch(() => false)
     if (await within(timers, Math.max(0, leftMs()), poll)) return true
     const restMs = backoffMs(polls, REST_MS_MIN, REST_MS_MAX)
     await sleep(timers, Math.max(0, Math.min(restMs, leftMs())))
@@ -49,10 +49,12 @@ export async function awaitReplicas(
 async function haveEnough(
   key: Buffer,
   isNewEnough: (cell: Buffer | undefined) => boolean,
+  deadlineMs: number,
   parts: AwaitReplicasParts,
 ) {
   const acceptors = parts.acceptors()
   const look = new Step(parts.kind ?? StepKind.look, acceptors.epoch, acceptors.partition, key)
+  look.deadlineMs = deadlineMs
   const { isReached } = await askQuorum(acceptors, async (replica) => {
     if (parts.confirmed?.has(replica.name) === false) parts.confirmed.set(replica.name, false)
     const { cell } = await askReplica(replica, look)

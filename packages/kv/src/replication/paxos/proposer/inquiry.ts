@@ -2,7 +2,7 @@ import { sleep, type Timers } from '@cassiopeia/env'
 import { NEVER } from '@cassiopeia/protocol'
 import type { KeyPast } from '../../replica/recent-cells'
 import type { AcceptorSet } from './acceptor-set'
-import type { Job } from './key-queue'
+import { type Job, lastDeadlineOf } from './key-queue'
 import { type Attempts, type Fate, firstMomentOf, Lineage } from './lineage'
 import { forgotten } from './round-work'
 
@@ -43,6 +43,7 @@ export class Inquiry {
     const { epoch, partition, replicas } = this.acceptors
     const [first] = this.jobs.map((job) => firstMomentOf(attemptsOf(job))).sort()
     const call = { epoch, partition, key, from: Buffer.from(first + NEVER, 'hex'), to: ballot }
+    const endMs = lastDeadlineOf(this.jobs)
     const ended = new Promise<void>((resolve) => {
       this.onEnd = resolve
     })
@@ -54,7 +55,7 @@ export class Inquiry {
     })
     const asked = replicas.map(async (acceptor, replica) => {
       for (let pauseMs = PAUSE_MS_MIN; this.jobs.length > 0; pauseMs *= 2) {
-        const report = await acceptor.past(call)
+        const report = await acceptor.past({ ...call, waitMs: Math.max(1, endMs - time.refresh()) })
         this.reports[replica] = report
         this.judge()
         if (report.isClosed && report.cells.every(({ isCertain }) => isCertain)) return

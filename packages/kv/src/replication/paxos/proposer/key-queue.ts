@@ -38,6 +38,11 @@ export function mayBeDone(job: Pick<Job, 'mayBeDone' | 'isUndone'>): boolean {
   return job.mayBeDone && job.isUndone?.() !== true
 }
 
+/** The latest deadline of the jobs that have not ended; 0 if there are none. */
+export function lastDeadlineOf(jobs: readonly Job[]): number {
+  return jobs.reduce((ms, job) => (job.isOver ? ms : Math.max(ms, job.deadlineMs)), 0)
+}
+
 function endsTransaction({ task }: Job): boolean {
   return task.seesLocks === true && task.comesBack !== true
 }

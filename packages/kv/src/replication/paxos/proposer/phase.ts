@@ -228,6 +228,7 @@ function asChange(accept: Step, { known }: AcceptorSet): Step | undefined {
   step.difference = change.difference
   step.ballot = accept.ballot
   step.parent = accept.parent
+  step.deadlineMs = accept.deadlineMs
   return step
 }
 
@@ -254,10 +255,12 @@ export class Look extends Phase<AgreedCell | undefined> {
   constructor(
     acceptors: AcceptorSet,
     key: Buffer,
+    deadlineMs: number,
     private readonly stragglerWait: StragglerWait,
     private readonly isEnough?: CellTest,
   ) {
     super(acceptors, new Step(StepKind.look, acceptors.epoch, acceptors.partition, key))
+    this.step.deadlineMs = deadlineMs
     this.answered = new Tally(acceptors.quorum)
     this.left = acceptors.replicas.length
   }

@@ -5,7 +5,7 @@ import type { TurnClock } from '../../../base/transport/turn-clock'
 import type { ElementSession } from '../../headers/element-session'
 import type { PaxosTuning } from '../common/paxos-tuning'
 import { type History, REMEMBERED_MAX, type Task, type TaskOutcome } from '../operations/advance'
-import { type Job, type KeyQueue, mayBeDone } from './key-queue'
+import { type Job, type KeyQueue, lastDeadlineOf, mayBeDone } from './key-queue'
 import type { RoundWork } from './round'
 
 /**
@@ -163,6 +163,8 @@ export class Work implements RoundWork {
     })
   }
 
+  readonly deadlineMs = (): number => lastDeadlineOf(this.isEmpty ? this.queue.waiting : this.taken)
+
   readonly shouldContinue = (): boolean => {
     const { elements } = this
     if (elements?.hasLongScan === true) return false
@@ -171,8 +173,7 @@ export class Work implements RoundWork {
   }
 
   readonly confirm = async (): Promise<boolean> => {
-    const deadlineMs = Math.max(0, ...this.taken.map((job) => (job.isOver ? 0 : job.deadlineMs)))
-    const isRight = await this.elements!.confirm(deadlineMs)
+    const isRight = await this.elements!.confirm(lastDeadlineOf(this.taken))
     if (!isRight) this.rewind()
     return isRight
   }

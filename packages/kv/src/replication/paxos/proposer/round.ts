@@ -102,6 +102,8 @@ export interface RoundWork {
    * From then on they may take effect, even if the round is refused.
    */
   readonly tasks: () => readonly Task[]
+  /** Returns the latest deadline of the operations. The round's steps last until then. */
+  readonly deadlineMs?: () => number
   /** See `AdvanceInput.shouldContinue`. */
   readonly shouldContinue?: () => boolean
   readonly history?: History | undefined
@@ -133,6 +135,7 @@ export async function runRound(
 ): Promise<RoundResult> {
   const step = new Step(StepKind.prepare, acceptors.epoch, acceptors.partition, key)
   step.ballot = ballot
+  step.deadlineMs = work.deadlineMs?.() ?? 0
   const prepared = new Vote(acceptors, step, ports.stragglerWait)
   if (!(await prepared.run())) {
     return { state: 'refused', above: prepared.above, causes: prepared.causes }
@@ -168,7 +171,7 @@ async function decide(
     readonly forgotten: Moment
     readonly lock: HeldLock | undefined
   },
-  { tasks, shouldContinue, history, comesBack, elements, confirm }: RoundWork,
+  { tasks, deadlineMs, shouldContinue, history, comesBack, elements, confirm }: RoundWork,
   ports: RoundPorts,
 ): Promise<RoundResult> {
   const { epoch, version, partition, replicas } = acceptors
@@ -213,6 +216,7 @@ async function decide(
   step.cell = cell
   step.parent = parent
   step.ballot = next
+  step.deadlineMs = deadlineMs?.() ?? 0
   const accepted = new Vote(acceptors, step, ports.stragglerWait)
   if (!(await accepted.run())) {
     invariant(accepted.above.length <= replicas.length, 'each replica refuses once')

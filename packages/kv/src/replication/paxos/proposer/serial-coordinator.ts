@@ -29,7 +29,7 @@ import { newHistories } from '../operations/advance'
 import type { AcceptorSet } from './acceptor-set'
 import type { ContendedKeyLock, ContendedKeyLocks } from './contended-key-locks'
 import { Inquiry } from './inquiry'
-import { type Job, KeyQueue, mayBeDone } from './key-queue'
+import { type Job, KeyQueue, lastDeadlineOf, mayBeDone } from './key-queue'
 import { type LastCell, LastCells } from './last-cells'
 import { type AgreedCell, type CellTest, Look } from './phase'
 import { RightOfWay } from './right-of-way'
@@ -293,7 +293,7 @@ export class SerialCoordinator {
 
   private askForContendedLock(queue: KeyQueue): ContendedKeyLock | undefined {
     if (!this.needsContendedLock(queue)) return undefined
-    const endMs = queue.waiting.reduce((ms, { deadlineMs }) => Math.max(ms, deadlineMs), 0)
+    const endMs = lastDeadlineOf(queue.waiting)
     return this.parts.contendedLocks!()!.ask([queue.key], endMs - this.parts.time.refresh())
   }
 
@@ -317,7 +317,7 @@ export class SerialCoordinator {
     { transaction }: HeldLock,
   ): Promise<boolean> {
     if (queue.isUrgent) return false
-    const cell = (await this.lookUp(queue.key, partition))?.cell
+    const cell = (await this.lookUp(queue.key, partition, lastDeadlineOf(queue.waiting)))?.cell
     if (cell === undefined || !isLocked(cell, 0) || queue.isUrgent) return false
     return serialStateOf(cell, 0).lock?.transaction === transaction
   }
@@ -330,17 +330,17 @@ export class SerialCoordinator {
   async lookUp(
     key: Buffer,
     partition: number,
-    deadlineMs = Number.POSITIVE_INFINITY,
+    deadlineMs: number,
     isEnough?: CellTest,
   ): Promise<AgreedCell | undefined> {
     const wrongClock = this.refusalFor({ isRepeat: false })
     if (wrongClock !== undefined) throw wrongClock
     const span = this.parts.tracing?.spanOf(key)?.child('lookup')
     const acceptors = this.parts.acceptors(partition, span)
-    const look = new Look(acceptors, key, this.roundPorts.stragglerWait, isEnough)
+    const look = new Look(acceptors, key, deadlineMs, this.roundPorts.stragglerWait, isEnough)
     const limit = { dueMs: deadlineMs, dueIndex: -1, onDue: () => look.giveUp() }
     this.parts.time.refresh()
-    if (deadlineMs !== Number.POSITIVE_INFINITY) this.deadlines.add(limit)
+    this.deadlines.add(limit)
     const agreed = await look.run()
     this.deadlines.remove(limit)
     span?.end()

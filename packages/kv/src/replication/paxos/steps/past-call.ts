@@ -2,13 +2,13 @@ import { keyHash, STAMP_BYTES } from '@cassiopeia/protocol'
 import { fieldsOf, PeerInterface } from '../../../cluster/topology/peer-interface'
 import type { LocalReplica } from '../../replica/local-replica'
 import type { KeyPast, PastCell } from '../../replica/recent-cells'
-import { ANSWER_MS, type PastPeer } from './step'
+import type { PastPeer } from './step'
 
 /** An earlier release refuses the call, and so counts as a replica that has not answered. */
 export const PAST_PEERS: PeerInterface<PastPeer> = new PeerInterface<PastPeer>({
   past: {
     method: 'serial-past',
-    timeoutMs: ANSWER_MS,
+    timeoutMs: ({ waitMs }) => waitMs,
     isCall: ({ key, from, to }) => Buffer.isBuffer(key) && isStamp(from) && isStamp(to),
     isAnswer: (answer) => {
       const { cells } = fieldsOf<KeyPast>(answer)

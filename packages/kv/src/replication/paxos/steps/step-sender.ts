@@ -17,9 +17,9 @@ import type { ClusterView } from '../../../cluster/topology/cluster-view'
 import { PAST_PEERS } from './past-call'
 import {
   type Acceptor,
-  ANSWER_MS,
   type PastPeer,
   STEP_METHODS,
+  STEP_MS_MIN,
   type Step,
   type StepAnswer,
   type StepSink,
@@ -38,7 +38,7 @@ export interface StepSenderParts {
   readonly own: Pick<Acceptor, 'send'>
   readonly ownPast: PastPeer
   readonly calls: Pick<PeerCalls, 'newId' | 'call'>
-  /** Sends a Paxos request in the format of earlier releases. Settles within `ANSWER_MS`. */
+  /** Sends a Paxos request in the format of earlier releases. Settles within `STEP_MS_MIN`. */
   readonly sendAsCall: (peer: PeerLink, step: Step) => Promise<StepAnswer>
   readonly timers: Timers
   readonly time: LoopTime
@@ -56,11 +56,12 @@ class SentStep implements Due {
     readonly peer: PeerLink,
     readonly sink: StepSink,
     readonly token: number,
+    private readonly sentMs: number,
     readonly dueMs: number,
   ) {}
 
   onDue(): void {
-    this.sender.fail(this, callFailures.late(this.peer, ANSWER_MS))
+    this.sender.fail(this, callFailures.late(this.peer, this.dueMs - this.sentMs))
   }
 }
 
@@ -152,7 +153,8 @@ export class StepSender {
       return
     }
     const { calls, time } = this.parts
-    const sent = new SentStep(this, calls.newId(), peer!, sink, token, time.nowMs + ANSWER_MS)
+    const dueMs = Math.max(step.deadlineMs, time.nowMs + STEP_MS_MIN)
+    const sent = new SentStep(this, calls.newId(), peer!, sink, token, time.nowMs, dueMs)
     this.sent.set(sent.id, sent)
     sent.trips = this.trips?.estimateOf(peer!)
     sent.trips?.onAsked(sent.id, time.nowMs)

@@ -16,8 +16,11 @@ import type { KeyPast } from '../../replica/recent-cells'
  * large cell, would hold up the other steps, and the frame already batches them at no cost.
  */
 
-/** How long a step waits for its answer. A round needs only a majority of the answers. */
-export const ANSWER_MS = 2_000
+/**
+ * A step lasts until its `deadlineMs`, but at least this long. So a round that has begun is finished
+ * even if its callers have little time, and leaves no promises open and no slow replica behind.
+ */
+export const STEP_MS_MIN = 2_000
 
 export const StepKind = Object.freeze({
   /** The replica promises to accept nothing older than `ballot`, and returns its cell. */
@@ -68,6 +71,8 @@ export class Step {
    * after the earlier round.
    */
   parent: StampText | undefined = undefined
+  /** The latest deadline of the requests that wait for this step, by the sender's clock. */
+  deadlineMs = 0
 
   /** @param epoch The epoch of the sender's cluster map. */
   constructor(
@@ -125,6 +130,8 @@ export interface PastCall {
   readonly key: Buffer
   readonly from: Buffer
   readonly to: Buffer
+  /** How long the caller waits for the answer. */
+  readonly waitMs: number
 }
 
 export interface PastPeer {

@@ -5,7 +5,12 @@ import { LoopTime } from '../../../../src/base/transport/loop-time'
 import type { PeerLink } from '../../../../src/base/transport/peer-link'
 import type { ClusterView } from '../../../../src/cluster/topology/cluster-view'
 import { serveTogether } from '../../../../src/replication/paxos/compat/served-batches'
-import { ANSWER_MS, StepKind, stepWith, TAKEN } from '../../../../src/replication/paxos/steps/step'
+import {
+  STEP_MS_MIN,
+  StepKind,
+  stepWith,
+  TAKEN,
+} from '../../../../src/replication/paxos/steps/step'
 import { answerBytes, writeAnswer } from '../../../../src/replication/paxos/steps/step-format'
 import { StepSender } from '../../../../src/replication/paxos/steps/step-sender'
 import { connectClient, withCluster } from '../../../node/support'
@@ -59,7 +64,7 @@ test('steps: answered, damaged, late, lost or closed: each ends once', async () 
   answer(3, { name: 'another node' } as PeerLink)
   for (const id of [1, 1]) answer(id)
   answer(2, peer, 1)
-  await simulation.run(() => simulation.sleep(ANSWER_MS + 1))
+  await simulation.run(() => simulation.sleep(STEP_MS_MIN + 1))
   accept(4)
   sender.onPeerLost(peer)
   accept(5)
