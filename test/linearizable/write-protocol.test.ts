@@ -40,6 +40,31 @@ test.each<[Bug, ...Case]>([
   expect(explore({ replicas, calls, rounds, bug }).schedule).toBeDefined()
 })
 
+test.each<['check' | 'wait', ...Case]>([
+  ['check', 3, ['set', 'set'], 1],
+  ['check', 3, ['set', 'increment'], 2],
+  ['wait', 3, ['set', 'set'], 2],
+  ...deepOnly<['check' | 'wait', ...Case]>(
+    ['check', 3, ['set', 'set', 'get'], 0],
+    ['check', 3, ['set', 'set', 'increment'], 1],
+    ['check', 5, ['set', 'set'], 0],
+    ['wait', 3, ['set', 'set'], 3],
+  ),
+])(
+  'write protocol: sets %s and need no inquiry, %i replicas, %j, %i rounds: linearizable',
+  (instead, replicas, calls, rounds) => {
+    expect(explore({ replicas, calls, rounds, instead }).schedule).toBeUndefined()
+  },
+)
+
+test.each<[Bug, 'check' | 'wait', number]>([
+  ['a stamp check ignores the stamps', 'check', 0],
+  ['an older write counts as overwriting', 'wait', 2],
+])('write protocol: %s: the model finds a wrong answer', (bug, instead, rounds) => {
+  const calls: Kind[] = ['set', 'set']
+  expect(explore({ replicas: 3, calls, rounds, instead, bug }).schedule).toBeDefined()
+})
+
 /** Three replicas, and the sets W and X. X has the higher stamp. W's coordinator never hears C. */
 class Schedule {
   private readonly replicas = { A: EMPTY, B: EMPTY, C: EMPTY }

@@ -28,12 +28,19 @@ export type Bug =
   | 'replicas forget repairs'
   | 'a forgotten operation runs again'
   | 'a forgotten write counts as done'
+  | 'a stamp check ignores the stamps'
+  | 'an older write counts as overwriting'
 
 export interface Scenario {
   readonly replicas: number
   readonly calls: readonly Kind[]
   /** The most Paxos rounds of all calls together. A call that needs more stays unanswered. */
   readonly rounds: number
+  /**
+   * What a set does instead of an inquiry, which needs all replicas. 'check': it reads the stamps
+   * first (`stamp-check.ts`). 'wait': it runs further rounds until it is overwritten (`retries.ts`).
+   */
+  readonly instead?: 'check' | 'wait' | undefined
   readonly bug?: Bug
 }
 
@@ -77,6 +84,8 @@ interface Site {
 interface Call {
   readonly request?: Request
   readonly isAbove?: boolean
+  /** See `Task.freshFrom`. */
+  readonly freshFrom?: number | undefined
   /** Earlier attempts: a plain write's stamp, and the results of rounds by their ballots. */
   readonly sent?: number
   readonly results?: Readonly<Record<number, number>>
@@ -155,7 +164,7 @@ function permutations(items: readonly number[]): number[][] {
 
 /** Visits every state. Stops at a schedule that is not linearizable, or ends a call as unknown. */
 export function explore(scenario: Scenario): { states: number; schedule: string[] | undefined } {
-  const { calls: kinds, replicas, bug } = scenario
+  const { calls: kinds, replicas, instead, bug } = scenario
   const seats = Array.from({ length: replicas }, (_, seat) => seat)
   const quorum = rowQuorum({ factor: replicas }, seats, ConsistencyLevel.QUORUM)
   const { required } = quorum.joint
@@ -217,7 +226,9 @@ export function explore(scenario: Scenario): { states: number; schedule: string[
     if (step === WriteStep.restamp || isForced) {
       return stamps.map((stamp) => ({ request: writeOf(id, stamp), isAbove: core.isReached }))
     }
-    return prepare(core.isVoid ? {} : { sent: call.request!.stamp }, stamps)
+    const { stamp } = call.request!
+    const fresh = instead === 'check' && { freshFrom: stamp }
+    return prepare({ ...fresh, ...(!core.isVoid && { sent: stamp }) }, stamps)
   }
 
   /** Models `advance`. */
@@ -255,16 +266,34 @@ export function explore(scenario: Scenario): { states: number; schedule: string[
       const answer = kinds[id] === 'get' ? request.cell.value : request.cell.done[id]
       if (answer !== undefined) return [{ answer }]
       if (bug === 'a forgotten write counts as done') return [{ answer: valueOfSet(id) }]
+      if (kinds[id] === 'set' && instead !== undefined) {
+        const { freshFrom = request.stamp } = call
+        const isFresh = request.cell.since >= freshFrom
+        if (isFresh || (bug === 'an older write counts as overwriting' && call.freshFrom)) {
+          return [{ answer: valueOfSet(id) }]
+        }
+        return instead === 'wait'
+          ? prepare({ ...call, freshFrom }, stamps)
+          : [{ answer: 'unknown' }]
+      }
       return [{ ...call, request: { type: 'inquire', stamp: request.stamp } }]
     }
     const cells = answers.map((each) => each.cell!).sort((a, b) => a.stamp - b.stamp)
     const cell = cells.at(-1)!
     if (request.type === 'prepare') return [propose(id, call, cell)]
+    if (kinds[id] === 'set') {
+      const above = stampsAbove(
+        id,
+        bug === 'a stamp check ignores the stamps' ? 0 : cell.stamp,
+        top,
+      )
+      return above.map((stamp) => ({ request: writeOf(id, stamp), isAbove: true }))
+    }
     if (cells[0]!.stamp === cell.stamp) return [{ answer: cell.value }]
     return [{ request: { type: 'repair', stamp: cell.stamp, cell } }]
   }
 
-  /** Asks all replicas, or all but one. The exception for a silent replica is never taken. */
+  /** Asks all replicas, or all but one. */
   function inquire(id: number, call: Call, sites: readonly Site[], top: number): Call[] {
     const { stamp } = call.request!
     const sent = call.sent === undefined ? [] : [textOf(call.sent)]
@@ -403,9 +432,11 @@ export function explore(scenario: Scenario): { states: number; schedule: string[
       orders,
     }
     for (const [id, kind] of kinds.entries()) {
-      const stamp = kind === 'get' ? 0 : (rank.indexOf(id) + 1) * 3 * TICK + id
-      const type = kind === 'get' ? 'read' : 'prepare'
-      state = proceed(state, id, { request: kind === 'set' ? writeOf(id, stamp) : { type, stamp } })
+      const reads = kind === 'get' || (kind === 'set' && instead === 'check')
+      const stamp = reads ? 0 : (rank.indexOf(id) + 1) * 3 * TICK + id
+      const type = reads ? 'read' : 'prepare'
+      const request = kind === 'set' && !reads ? writeOf(id, stamp) : ({ type, stamp } as const)
+      state = proceed(state, id, { request })
     }
     const schedule = search(state)
     if (schedule) return { states: seen.size, schedule }

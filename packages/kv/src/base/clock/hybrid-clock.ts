@@ -86,6 +86,16 @@ export class HybridClock {
   }
 
   /**
+   * Writes a time above all stamps so far, with another tag. It needs no reservation, because it is
+   * no stamp of this node, and must not be stored.
+   */
+  peek(nowMs: number, tag: Buffer, target: Buffer, at: number): void {
+    const isFull = this.lastCounter === STAMP_COUNTER_MAX
+    const ms = Math.max(nowMs, this.lastMs + (isFull ? 1 : 0))
+    writeStamp(target, at, ms, ms > this.lastMs ? 0 : this.lastCounter + 1, tag)
+  }
+
+  /**
    * Returns the time up to which to reserve next. Undefined while the reservation still reaches at
    * least half of `aheadMs` into the future.
    */

@@ -8,8 +8,8 @@ const HOLD_MS = 30_000
 /**
  * Decides whether many of this coordinator's writes conflict. Pure.
  *
- * Writes of one key conflict when several nodes stamp them. They need further rounds, which
- * lengthen the queues and so cause more conflicts. A contended node therefore asks its clients to
+ * Writes of one key conflict when several nodes stamp them. They need restamps or Paxos rounds,
+ * which lengthen the queues and cause more conflicts. A contended node therefore asks its clients to
  * send each key's writes to its first replica. They do not always do so, because choosing the least
  * busy replica avoids a node that pauses. A wrong answer here only costs time.
  */

@@ -33,6 +33,11 @@ export interface Requester {
   /** If set, `onFound` also gets tombstones and expired cells, but not from reads via Paxos. */
   readonly readsRemovals?: boolean
   /**
+   * If set, a background read only collects the votes. The callback gets the newest stamp (zeros if
+   * there is no cell), or undefined if the votes may have missed an acknowledged write.
+   */
+  readonly onNewestStamp?: (stamp: Buffer | undefined) => void
+  /**
    * If set, a write that still lacks answers at its deadline goes on waiting for them. The callback
    * gets the timeout error at the deadline. `onWritten` or `onFailed` follows later.
    */
@@ -85,7 +90,7 @@ export abstract class Operation {
   abstract readonly verb: Verb
   /** The request's serial number (unrelated to the level SERIAL); 0 while the slot is free. */
   serial = 0
-  /** Numbers the current round of requests to replicas. Answers to other rounds are ignored. */
+  /** Numbers the current requests to replicas. Answers to earlier ones are ignored. */
   sequence = 0
   requester!: Requester
   token: CallToken = 0
@@ -168,7 +173,7 @@ export function serialOf(ticket: number): number {
 }
 
 /**
- * The route of a write's current round to other datacenters. One replica in each datacenter, the
+ * The route of a write's current send to other datacenters. One replica in each datacenter, the
  * *receiver*, relays the write to the other replicas there: see `RemoteWrites`.
  */
 export class RemoteRoute {
@@ -192,12 +197,12 @@ export class WriteOperation extends Operation {
   cellAt: Offset = 0
   /** The memory page that holds the cell, if the coordinator has allocated the cell itself. */
   page: MemoryPage | undefined
-  rounds = 0
-  /** The write's stamps in earlier rounds, except for void ones: see `WriteCore`. */
+  restamps = 0
+  /** The write's earlier stamps, except for void ones: see `WriteCore`. */
   earlierStamps: string[] = []
-  /** A replica may have applied the write in an earlier round. */
+  /** A replica may have applied the write before the replicas changed. */
   isSpread = false
-  /** The write is waiting for its stamp, and has not been sent in this round. */
+  /** The write is waiting for its stamp, and has not been sent with it. */
   isWaiting = false
   /** The requester has been answered, but some replicas have not answered yet. */
   acknowledged = false
@@ -232,6 +237,8 @@ export class ReadOperation extends Operation {
   restarts = 0
   /** See `HintedWrites`. */
   hasAwaitedHints = false
+  /** See `Requester.onNewestStamp`. */
+  isStampOnly = false
 
   copyKey(): Buffer {
     return Buffer.from(this.key.subarray(0, this.keyBytes))

@@ -101,7 +101,8 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
       return
     }
     if (!shared.admits(requester, token, bytes, Verb.read, level)) return
-    if (shared.hotKeys.isDue() && requester !== BACKGROUND) shared.hotKeys.add(key, from, to, false)
+    if (shared.hotKeys.isDue() && requester.isBackground !== true)
+      shared.hotKeys.add(key, from, to, false)
     const view = shared.view!
     const row = view.rowOf(partition)
     const isWeakRead = isWeak(row, level)
@@ -128,8 +129,11 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     read.hasAwaitedHints = false
     shared.placeReplicas(read, view, level, true)
     shared.begin(read, bytes)
-    if (requester.isBackground === true) shared.background += 1
-    if (!this.start(read)) return
+    const isBackground = requester.isBackground === true
+    if (isBackground) shared.background += 1
+    const isStampOnly = isBackground && requester.onNewestStamp !== undefined
+    read.isStampOnly = isStampOnly
+    if (!this.start(read) || isStampOnly) return
     shared.counters.reads += 1
     if (isWeakRead) this.maybeRepairInBackground(deadlineMs, key, from, to, partition, hash)
   }
@@ -153,7 +157,7 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     }
     shared.counters.replans += 1
     read.core.release()
-    this.nextRound(read)
+    this.nextSequence(read)
     shared.placeReplicas(read, shared.view!, read.level, true)
     this.start(read)
   }
@@ -171,7 +175,7 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
 
   /** Starts a read again, without the votes of some replicas: see `excludedAfterRepair`. */
   startWithout(read: ReadOperation, excluded: number): void {
-    this.nextRound(read)
+    this.nextSequence(read)
     const { serial, sequence } = read
     // Deferred, because the store may still be in the middle of the repair that it has refused.
     this.shared.ports.timers.soon(() => {
@@ -323,7 +327,8 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     const { core, view } = read
     const replica = chooseRemote(read, wanted)
     if (replica < 0) return false
-    const needsValue = !holdsReplica(read) && core.pending === 0 && core.voted === 0
+    const needsValue =
+      !read.isStampOnly && !holdsReplica(read) && core.pending === 0 && core.voted === 0
     const mode = needsValue || !this.asksForVotes ? ReadMode.value : ReadMode.stamp
     invariant(!core.isPending(replica), 'a replica is asked once at a time')
     const peer = view.peers[read.members[replica]!]!
@@ -343,12 +348,20 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
   }
 
   perform(read: ReadOperation, step: ReadStep): void {
-    if (step === ReadStep.answer) this.answer(read)
-    else if (step === ReadStep.wait) this.completeOwnVote(read)
+    if (step === ReadStep.wait) this.completeOwnVote(read)
     else if (step === ReadStep.askMore) this.askMore(read)
+    else if (read.isStampOnly) this.reportStamp(read)
+    else if (step === ReadStep.answer) this.answer(read)
     else if (step === ReadStep.fetch) this.fetch(read)
     else if (step === ReadStep.repair) this.repairs.begin(read)
     else this.repairs.askUntilPossible(read)
+  }
+
+  private reportStamp(read: ReadOperation): void {
+    const { core, requester, row, level } = read
+    const stamp = needsNext(row, level, core.voted) ? undefined : core.copyWinningStamp()
+    this.end(read)
+    requester.onNewestStamp!(stamp)
   }
 
   /** Takes this node's own vote, if it is the last one missing. */
@@ -381,7 +394,7 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
 
   private fetch(read: ReadOperation): void {
     const { core, view, members } = read
-    this.nextRound(read)
+    this.nextSequence(read)
     members.forEach((member, replica) => {
       if (!core.wantsCell(replica) || member === view.ownIndex) return
       const peer = view.peers[member]
@@ -390,8 +403,8 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     if (core.pending === 0) this.giveUp(read, 'CASSIO_UNAVAILABLE')
   }
 
-  /** Starts a new round, so that answers to earlier requests are ignored. */
-  nextRound(read: ReadOperation): void {
+  /** Gives the read a new sequence number, so that answers to earlier requests are ignored. */
+  nextSequence(read: ReadOperation): void {
     read.sequence = this.shared.operations.nextSequence()
   }
 
@@ -424,7 +437,7 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
 
   private repeatAfterHints(read: ReadOperation): void {
     read.core.release()
-    this.nextRound(read)
+    this.nextSequence(read)
     const { serial, sequence } = read
     const isCurrent = () => read.serial === serial && read.sequence === sequence
     this.shared.serial!.awaitHints(read.copyKey(), read.deadlineMs).then(

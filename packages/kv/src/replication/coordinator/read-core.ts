@@ -6,6 +6,7 @@ import {
   type NodeCause,
   type RowQuorum,
   reconcile,
+  STAMP_BYTES,
   VOTE_BYTES,
   votesAgree,
   writeVote,
@@ -253,6 +254,13 @@ export class ReadCore {
   /** The winner's cell, if there is a winner and its vote came with the cell. */
   get winningCell(): Buffer | undefined {
     return this.winner < 0 ? undefined : this.cells[this.winner]
+  }
+
+  /** Returns a copy of the winner's stamp, or zeros if there is no winner. */
+  copyWinningStamp(): Buffer {
+    const stamp = Buffer.alloc(STAMP_BYTES)
+    if (this.winner >= 0) this.ballot.copy(stamp, 0, this.winner * VOTE_BYTES)
+    return stamp
   }
 
   get winningCellAt(): number {

@@ -26,7 +26,7 @@ const RESTARTS_MAX = 8
 /** The calls by which read repair continues a read. `ReadCoordinator` implements them. */
 export interface RepairedReads {
   perform(read: ReadOperation, step: ReadStep): void
-  nextRound(read: ReadOperation): void
+  nextSequence(read: ReadOperation): void
   giveUp(read: ReadOperation, code: 'CASSIO_TIMEOUT' | 'CASSIO_UNAVAILABLE'): void
   finishAsSerial(read: ReadOperation): void
   startWithout(read: ReadOperation, excluded: number): void
@@ -119,7 +119,7 @@ export class ReadRepairs implements WriteSink {
       return
     }
     this.shared.counters.readRepairs += 1
-    this.reads.nextRound(read)
+    this.reads.nextSequence(read)
     for (let replica = 0; replica < members.length; replica += 1) {
       if (core.wantsRepair(replica)) this.send(read, replica)
     }

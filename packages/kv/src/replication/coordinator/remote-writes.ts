@@ -41,7 +41,7 @@ export class RemoteWrites {
   constructor(private readonly shared: Coordination) {}
 
   /**
-   * Begins a round. Replicas that are skipped stay unsent in the core, and so get a hint.
+   * Begins a send. Replicas that are skipped stay unsent in the core, and so get a hint.
    * @param isCrowded The lingering writes exceed `REMOTE_LINGERING_SHARE`.
    */
   send(write: Write, isCrowded: boolean): void {

@@ -3,6 +3,7 @@ import {
   cellSize,
   hasGivenStamp,
   invariant,
+  momentOf,
   newNodeName,
   replicaBits,
   type StampText,
@@ -61,8 +62,8 @@ export class WriteConflicts {
    * Rejected: to reserve more time. That outlasts only short stalls, and after each crash all
    * stamps would run that far ahead.
    */
-  mayHandOver({ view, row, level, members, rounds }: WriteOperation): boolean {
-    if (rounds > 0 || this.shared.serial?.hasEarlierMember !== false) return false
+  mayHandOver({ view, row, level, members, restamps }: WriteOperation): boolean {
+    if (restamps > 0 || this.shared.serial?.hasEarlierMember !== false) return false
     const isQuick = (seat: number) =>
       seat !== view.ownIndex && view.isLive(seat) && !view.isSlow(seat)
     const majority = quorumOf(row, ConsistencyLevel.QUORUM).joint
@@ -147,5 +148,7 @@ function attemptsOf(write: WriteOperation, unit: number): PlainWrite['tried'] {
   const sent = isVoid(write) ? stamps.slice(0, -1) : stamps
   const tokens = [newNodeName(stampTextMs(stamps[0]!) - 1, unit), ...stamps]
   const sentVersion = write.isSpread ? undefined : write.row.version
-  return { tokens, isRepeat: sent.length > 0, sent, sentVersion }
+  const { isAbove, isLinearizable } = write.core
+  const freshFrom = isAbove && isLinearizable ? momentOf(stamps.at(-1)!) : undefined
+  return { tokens, isRepeat: sent.length > 0, sent, sentVersion, freshFrom }
 }

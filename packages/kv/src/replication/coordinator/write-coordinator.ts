@@ -24,7 +24,6 @@ import {
   type StampText,
   stampText,
   WriteMode,
-  writeStamp,
 } from '@cassiopeia/protocol'
 import type { WriteSink } from '@cassiopeia/storage'
 import { type MemoryPage, MemoryPages } from '../../base/common/memory-pages'
@@ -47,6 +46,7 @@ import { isIn } from './read-core'
 import { REMOTE_LINGERING_SHARE, RemoteWrites } from './remote-writes'
 import { repeatsAtomically } from './retry-rule'
 import { type SingleReplicaWrite, SingleReplicaWrites } from './single-replica-writes'
+import { checkStamps, needsStampCheck } from './stamp-check'
 import { SupersededWrites } from './superseded-writes'
 import { isVoid, WriteConflicts } from './write-conflicts'
 import { WriteStep } from './write-core'
@@ -59,8 +59,8 @@ import { WriteFailures } from './write-failures'
 const TIE_MS = 100
 /** That wait takes at most this share of the write's remaining time. */
 const TIE_SHARE = 2 / 3
-/** The most rounds (sends under a new stamp) of a write that keeps meeting newer versions. */
-const ROUNDS_MAX = 4
+/** The most stamps under which a write is sent, if it keeps meeting newer versions. */
+const STAMPS_MAX = 4
 /**
  * A write lingers if it is acknowledged, but still awaits some replica. Lingering writes may take
  * this share of the limits on operations in flight. Beyond this share, an acknowledged write ends
@@ -93,9 +93,10 @@ const CARRIES_STAMP: ReadonlySet<ReplicaOutcome> = new Set([
  *    have missed the write get a hint.
  *
  * A write that meets a newer version is *dominated*. If it is safe, `restamp` sends it again with a
- * higher stamp; each such send is a *round* of the write. The rarer paths have their own files:
+ * higher stamp. The rarer paths have their own files:
  *
  * - `write-conflicts.ts` hands a write over to Paxos, which the code calls *serial*.
+ * - `stamp-check.ts` reads the key's stamps first, while a replica is dead or slow.
  * - `superseded-writes.ts` checks dominated writes whose stamps the client has chosen.
  * - `write-failures.ts` ends failed writes, and says whether they may have been applied.
  * - `remote-writes.ts` sends to other datacenters, and `busy-replicas.ts` retries busy replicas.
@@ -107,6 +108,8 @@ export class WriteCoordinator implements WriteSink {
   /** Acknowledged writes that still wait for some replica, and their bytes. */
   lingering = 0
   private lingeringBytes = 0
+  /** When a write last met a newer version. */
+  private dominatedMs = Number.NEGATIVE_INFINITY
 
   /** The buffer in which `reserve` has reserved memory. */
   reservedBuffer: Buffer = Buffer.alloc(0)
@@ -126,7 +129,7 @@ export class WriteCoordinator implements WriteSink {
 
   constructor(
     private readonly shared: Coordination,
-    reads: Pick<ReadCoordinator, 'get'>,
+    private readonly reads: Pick<ReadCoordinator, 'get'>,
     private readonly hinted: Pick<HintedWrites, 'onEnded' | 'isCovered' | 'save'>,
   ) {
     this.usesSingleReplica = usesShortcut(shared.ports, 'coordinator.single-replica')
@@ -213,7 +216,26 @@ export class WriteCoordinator implements WriteSink {
     shared.counters.writes += 1
     shared.watch(write, deadlineMs)
     if (hasGivenStamp(write.cell, write.cellAt)) this.send(write)
+    else if (needsStampCheck(write, write.startedMs - this.dominatedMs)) this.checkAndSend(write)
     else this.stampAndSend(write)
+  }
+
+  /** Sends the write above the stamps that a quorum reports. If the check fails, it goes on too. */
+  private checkAndSend(write: WriteOperation): void {
+    const { operations, stamper, ports } = this.shared
+    const { ticket } = write
+    write.isWaiting = true
+    checkStamps(this.reads, write, (newest) => {
+      // The store may be in the middle of the read, so the write begins afterwards.
+      ports.timers.soon(() => {
+        if (operations.findByTicket(ticket) !== write) return
+        if (newest !== undefined && !stamper.isTooFarAhead(newest, 0)) {
+          stamper.observe(newest, 0)
+          this.beginVote(write, true)
+        }
+        this.endWait(write)
+      })
+    })
   }
 
   /**
@@ -302,7 +324,7 @@ export class WriteCoordinator implements WriteSink {
     write.hash = hash
     write.cell = cell
     write.cellAt = at
-    write.rounds = 0
+    write.restamps = 0
     write.isSpread = false
     if (write.earlierStamps.length > 0) write.earlierStamps = []
     write.isWaiting = false
@@ -317,15 +339,15 @@ export class WriteCoordinator implements WriteSink {
     return write
   }
 
-  /** Assigns the partition's current replicas to the write, and begins a new round. */
+  /** Assigns the partition's current replicas to the write, and begins a new vote. */
   private place(write: WriteOperation, level: ConsistencyCode): void {
     this.shared.placeReplicas(write, this.shared.view!, level, false)
     write.core.isLinearizable = isLinearizable(write.view, write.row, level)
-    this.beginRound(write)
+    this.beginVote(write)
   }
 
   /** @param isAbove See `WriteCore.begin`. */
-  private beginRound(write: WriteOperation, isAbove = false): void {
+  private beginVote(write: WriteOperation, isAbove = false): void {
     const { core, members, quorum, cell, cellAt } = write
     core.begin(members.length, quorum, hasGivenStamp(cell, cellAt), isAbove)
   }
@@ -472,22 +494,25 @@ export class WriteCoordinator implements WriteSink {
     ) {
       // This is not one of the node's stamps. It only names the write, and no replica stores it.
       const tag = ports.random.bytes(STAMP_TAG_BYTES)
-      writeStamp(write.cell, write.stampAt, Math.floor(stamper.hybridMs), 0, tag)
+      stamper.clock.peek(Math.floor(stamper.hybridMs), tag, write.cell, write.stampAt)
       this.conflicts.finishAsSerial(write)
       return
     }
     const { ticket } = write
     write.isWaiting = true
     stamper.whenReady(() => {
-      if (this.shared.operations.findByTicket(ticket) !== write) return
-      write.isWaiting = false
-      if (this.isTooLate(write)) this.failures.giveUp(write, 'CASSIO_TIMEOUT')
-      else this.stampAndSend(write)
+      if (this.shared.operations.findByTicket(ticket) === write) this.endWait(write)
     })
   }
 
+  private endWait(write: WriteOperation): void {
+    write.isWaiting = false
+    if (this.isTooLate(write)) this.failures.giveUp(write, 'CASSIO_TIMEOUT')
+    else this.stampAndSend(write)
+  }
+
   private send(write: WriteOperation): void {
-    invariant(write.core.pending === 0, 'a round begins with no replica asked')
+    invariant(write.core.pending === 0, 'a vote begins with no replica asked')
     const { remote } = write
     if (remote !== 0) this.remote.send(write, this.lingersMoreThan(REMOTE_LINGERING_SHARE))
     this.sendNearby(write, ~remote)
@@ -525,31 +550,33 @@ export class WriteCoordinator implements WriteSink {
 
   /** Takes the step that `WriteCore` has chosen after an answer. */
   private perform(write: WriteOperation, step: WriteStep): void {
+    if (write.core.dominated) this.dominatedMs = this.shared.ports.time.nowMs
     if (write.acknowledged) {
       if (write.core.pending === 0) this.settle(write)
     } else if (step === WriteStep.written && write.core.dominated && mayVanish(write)) {
-      if (write.rounds + 1 < ROUNDS_MAX) this.restamp(write)
+      if (write.restamps + 1 < STAMPS_MAX) this.restamp(write)
       else this.conflicts.resolve(write)
     } else if (step === WriteStep.written) this.acknowledge(write)
     else if (step === WriteStep.restamp) this.restamp(write)
     else if (step === WriteStep.serial) {
       const { serial } = this.shared
-      const isAlone = this.deferrerOf(write) !== undefined && !serial!.isReachable(write.copyKey())
+      const isAlone =
+        this.blockingPromise(write) !== undefined && !serial!.isReachable(write.copyKey())
       if (isAlone) this.overtakeRound(write)
       else this.conflicts.resolve(write)
     } else if (step === WriteStep.tied) this.awaitTieBreak(write)
     else {
-      if (step === WriteStep.wait && this.deferrerOf(write)) this.awaitTieBreak(write)
+      if (step === WriteStep.wait && this.blockingPromise(write)) this.awaitTieBreak(write)
       const retriesBusy = write.core.busy !== 0 && this.busy.awaits(write)
       if (step === WriteStep.failed && !retriesBusy) this.failures.fail(write)
     }
   }
 
   /**
-   * A write at ONE gives way to a Paxos round that this node's replica has promised. Returns that
-   * promise, or undefined if the write has not given way. `defers` has the rule.
+   * Returns the Paxos promise for which a write at ONE waits on this node's replica, if there is
+   * one. `defers` decides which writes wait.
    */
-  private deferrerOf(write: WriteOperation): OpenPromise | undefined {
+  private blockingPromise(write: WriteOperation): OpenPromise | undefined {
     const { core, required, hash, cell, cellAt } = write
     if (!core.metSerial || core.isLinearizable || required > 1 || write.isOverdue) return undefined
     if (core.outcomeOf(write.ownReplica) !== ReplicaOutcome.promised) return undefined
@@ -562,7 +589,7 @@ export class WriteCoordinator implements WriteSink {
    * other replicas are silent, and a write at ONE must not depend on them.
    */
   private overtakeRound(write: WriteOperation): void {
-    const promise = this.deferrerOf(write)
+    const promise = this.blockingPromise(write)
     if (promise === undefined) return
     promise.isPrepared = false
     this.sendNearby(write, 1 << write.ownReplica)
@@ -632,17 +659,17 @@ export class WriteCoordinator implements WriteSink {
     }
     counters.restamps += 1
     this.shared.contention.onConflict(counters.writes, this.shared.ports.time.nowMs)
-    invariant(write.rounds < ROUNDS_MAX, 'a write has a bounded number of rounds')
-    write.rounds += 1
+    invariant(write.restamps < STAMPS_MAX, 'a write has a bounded number of restamps')
+    write.restamps += 1
     const isTooFarAhead = stamper.isTooFarAhead(write.core.newest, 0)
-    if (write.rounds >= ROUNDS_MAX || isTooFarAhead || this.isTooLate(write)) {
+    if (write.restamps >= STAMPS_MAX || isTooFarAhead || this.isTooLate(write)) {
       this.failures.giveUp(write, 'CASSIO_TIMEOUT')
       return
     }
     stamper.observe(write.core.newest, 0)
-    // Answers to the earlier round must not count for this one.
+    // Answers to the earlier stamp must not count for the new one.
     write.sequence = operations.nextSequence()
-    this.beginRound(write, write.core.isReached)
+    this.beginVote(write, write.core.isReached)
     if (write.earlierStamps.length === 0) this.stampAndSend(write)
     else {
       writeHeir(write.core.newest, this.shared.ports.random.unit(), write.cell, write.stampAt)
@@ -674,7 +701,10 @@ function markByLevel({ cell, cellAt, row, level }: WriteOperation): void {
   markStrength(cell, cellAt, !includesMajority(row, level))
 }
 
-/** Whether no replica has accepted a weak write, and the version above it may never take effect. */
+/**
+ * Whether a write at ONE could be lost. Every replica that answered had a newer version, and that
+ * version may belong to a write that is still discarded.
+ */
 function mayVanish({ core, view, row, level, cell, cellAt }: WriteOperation): boolean {
   if (core.accepted !== 0 || !view.marksWeakWrites || hasGivenStamp(cell, cellAt)) return false
   if (includesMajority(row, level) || avoidsHome(row, level)) return false

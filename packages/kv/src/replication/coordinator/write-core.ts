@@ -25,6 +25,7 @@ import {
  *    is restamped. Versions that still dominate it are concurrent, so they count as acceptances.
  * 3. Otherwise a Paxos round may have built on the cell, or a silent replica may have completed its
  *    quorum. The write is finished as an atomic operation, which finds that out (`lineage.ts`).
+ *    If it cannot, the outcome is unknown. `stamp-check.ts` avoids that while a replica is missing.
  *
  * Other consistency levels do not overlap in this way. There, a dominated write gets a stamp just
  * above the newer version (`heirs.ts`).
@@ -87,14 +88,14 @@ export class WriteCore {
   metSerial = false
   private keepStamp = false
   /** See `begin`. */
-  private isAbove = false
+  isAbove = false
   private outcomes = new Uint8Array(8)
   private replicas = 0
 
   /**
-   * Begins a write, or a new round of one.
-   * @param isAbove The write has been restamped, so its stamp is above all writes that had been
-   * acknowledged when it began.
+   * Begins the vote on a write, or on its next stamp.
+   * @param isAbove A quorum has reported its stamps, before a restamp or in a check. So the write's
+   * stamp is above all writes that had been acknowledged when it began.
    */
   begin(replicas: number, quorum: RowQuorum, keepStamp: boolean, isAbove = false): void {
     invariant(replicas <= 32, 'a bit mask holds all replicas')
@@ -135,7 +136,7 @@ export class WriteCore {
   }
 
   pause(): void {
-    invariant(this.busy !== 0 && !this.isPaused, 'a round pauses once for its busy replicas')
+    invariant(this.busy !== 0 && !this.isPaused, 'a write pauses once for its busy replicas')
     this.isPaused = true
     this.pauses += 1
   }
@@ -257,7 +258,7 @@ export class WriteCore {
     return (pending & this.voters) !== 0 && mayDecide ? WriteStep.tied : WriteStep.serial
   }
 
-  /** Whether this round's cell can never take effect: see rule 2. */
+  /** Whether the cell with the present stamp can never take effect: see rule 2. */
   get isVoid(): boolean {
     if (this.isLinearizable && this.quorum.joint.isWitnessed(this.hidden)) return true
     return !this.mayBeApplied(this.holding & ~this.accepted)
@@ -290,7 +291,7 @@ export class WriteCore {
     return outcome >= UNSENT ? undefined : (outcome as ReplicaOutcome)
   }
 
-  /** Whether a replica of this round, except for `others`, may hold the write now or later. */
+  /** Whether a replica of this vote, except for `others`, may hold the write now or later. */
   mayBeApplied(others = 0): boolean {
     for (let replica = 0; replica < this.replicas; replica += 1) {
       const outcome = this.outcomes[replica]!

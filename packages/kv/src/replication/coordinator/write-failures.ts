@@ -60,7 +60,7 @@ export class WriteFailures {
       causes.push(replicaCause(view, member, core.outcomeOf(replica)))
     })
     const what = core.dominated ? 'hold the write, below a newer version' : 'acknowledged the write'
-    const isUnknown = write.rounds > 0 || write.isSpread || core.mayBeApplied()
+    const isUnknown = write.restamps > 0 || write.isSpread || core.mayBeApplied()
     invariant(
       isUnknown || (core.holding | core.pending) === 0,
       'no replica may hold a write that is reported as not applied',

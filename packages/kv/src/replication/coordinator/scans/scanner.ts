@@ -418,7 +418,7 @@ export class Scanner {
       const owing = () => Array.from(pending, ({ member }) => member)
       const choose = () => [...assign().assignments.keys()]
       // Resolves to null if other replicas must be asked.
-      const round = Promise.allSettled(asking).then((answers) => {
+      const answered = Promise.allSettled(asking).then((answers) => {
         const pages: PackedPage[] = []
         for (const [i, answer] of answers.entries()) {
           if (answer.status === 'fulfilled') pages.push(answer.value)
@@ -428,7 +428,7 @@ export class Scanner {
         return { pages, partitions: requests.map(({ request }) => request.partitions), moving }
       })
       const halfMs = Math.max(1, (deadlineMs - this.ports.nowMs()) / 2)
-      const hedged = hedge.wait(view, round, owing, choose).then((answer) => ({ answer }))
+      const hedged = hedge.wait(view, answered, owing, choose).then((answer) => ({ answer }))
       const early = await within(this.timing.timers, halfMs, hedged)
       let gathered: Gathered | null | undefined = early?.answer
       if (gathered === undefined) {
@@ -438,7 +438,7 @@ export class Scanner {
         const span = { first, end }
         const asked = this.askReplicas(view, scan, question, span, avoided, deadlineMs, hedge)
         const others = asked.catch(() => null)
-        gathered = (await Promise.race([round, others])) ?? (await round) ?? (await others)
+        gathered = (await Promise.race([answered, others])) ?? (await answered) ?? (await others)
         const timeout = [...failed.values()].find(isTimeout)
         if (gathered === null && timeout !== undefined) throw timeout
       }

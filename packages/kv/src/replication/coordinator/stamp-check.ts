@@ -1,0 +1,66 @@
+import { cellKey } from '@cassiopeia/protocol'
+import type { Requester, WriteOperation } from './operation'
+import type { ReadCoordinator } from './read-coordinator'
+
+/**
+ * While a replica is dead or slow, a write at QUORUM asks a quorum for the key's newest stamp before
+ * it takes its own. That costs a round trip without a sync, and no value is sent.
+ *
+ * Without this check, concurrent writes would end as unknown. If one replica accepts a write and
+ * another has a newer version, only the missing replica can tell whether that version was
+ * acknowledged before the write began (`write-core.ts`). After the check it cannot have been: the
+ * quorum that was asked overlaps that of every earlier write. So a newer version is concurrent, and
+ * the write counts as overwritten by it.
+ *
+ * Rejected: to check only keys that have had a conflict, since their first conflict would fail.
+ * Also rejected: a Paxos round for each write, which takes two syncs.
+ *
+ * @see Attiya, Bar-Noy and Dolev, "Sharing memory robustly in message-passing systems", 1995.
+ */
+
+/** A replica is late with this much extra delay. A tied write waits twice as long for it. */
+const LATE_MS = 50
+/**
+ * For `CONFLICT_MS` after any conflict of this node's writes, less delay is enough. Ties then lead to
+ * Paxos rounds, and a few rounds with such a replica use up an attempt of the SDK.
+ */
+const CONTENDED_LATE_MS = 10
+const CONFLICT_MS = 2_000
+
+/**
+ * Whether a replica that could break a tie is unlikely to answer in time.
+ * @param calmMs The time since one of this node's writes has met a newer version.
+ */
+export function needsStampCheck({ view, members, core }: WriteOperation, calmMs: number): boolean {
+  if (!core.isLinearizable || members.length < 3) return false
+  const lateMsMin = calmMs < CONFLICT_MS ? CONTENDED_LATE_MS : LATE_MS
+  for (let replica = 0; replica < members.length; replica += 1) {
+    const member = members[replica]!
+    const peer = view.peers[member]
+    const lateMs = peer === undefined ? view.own.excessLagMs : peer.delayMs - peer.delay.usualMs
+    if ((lateMs >= lateMsMin || !view.isLive(member)) && core.counts(replica)) return true
+  }
+  return false
+}
+
+/**
+ * Asks a quorum for the stamps of the write's key.
+ * @param onEnd Gets the newest stamp, or undefined if the check has failed.
+ */
+export function checkStamps(
+  reads: Pick<ReadCoordinator, 'get'>,
+  { cell, cellAt, level, deadlineMs, partition, hash }: WriteOperation,
+  onEnd: (newest: Buffer | undefined) => void,
+): void {
+  const onFailed = () => onEnd(undefined)
+  const requester: Requester = {
+    isBackground: true,
+    onNewestStamp: onEnd,
+    onWritten: onFailed,
+    onFound: onFailed,
+    onNotFound: onFailed,
+    onFailed,
+  }
+  const key = cellKey(cell, cellAt)
+  reads.get(requester, 0, level, deadlineMs, key, 0, key.length, partition, hash)
+}
