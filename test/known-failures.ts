@@ -82,7 +82,7 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
   {
     file: 'test/sim/slow-nodes/slow-nodes.test.ts',
     test: 'slow nodes: seeds: calls end in time',
-    seed: 1348,
+    seed: 5195,
     symptom: /slow-node-felt: sdk at ONE: set: \d+ of/,
     cause:
       'The disks of four of five nodes stall, so all nodes report a lag, and the SDK avoids none ' +

@@ -1,4 +1,5 @@
 import { ConnectionPool } from '../../../packages/client/src/connection/connection-pool'
+import { AttemptMarks } from '../../../packages/client/src/dispatch/attempt-marks'
 import { Coordination } from '../../../packages/kv/src/replication/coordinator/coordination'
 import { Coordinator } from '../../../packages/kv/src/replication/coordinator/coordinator'
 import type { WriteOperation } from '../../../packages/kv/src/replication/coordinator/operation'
@@ -11,14 +12,47 @@ import {
   crc32,
   FRAME_HEADER_BYTES,
   FrameReader,
+  NEVER,
   ReplicaOutcome,
   type RowQuorum,
 } from '../../../packages/protocol/src'
-import { all, LOST, type PlantedBug, replace } from './planted-bug'
+import { all, around, LOST, type PlantedBug, replace } from './planted-bug'
 import { withOneLess } from './quorums'
 
 /** Bugs on the way of a write, from the client to its acknowledgement. */
 export const WRITE_BUGS: readonly PlantedBug[] = [
+  {
+    name: 'a set in doubt runs again',
+    rig: 'tests',
+    suites: ['test/sim/scenarios/repeated-set'],
+    tests: 'has set the key',
+    plant: around(SerialService, 'run', (_, run, key, operation, deadlineMs, options) =>
+      run(key, operation, deadlineMs, options?.written ? { ...options, isRepeat: false } : options),
+    ),
+  },
+  {
+    name: 'a set in doubt counts as overwritten by a write before its call',
+    rig: 'tests',
+    suites: ['test/sim/scenarios/repeated-set'],
+    tests: 'never arrives',
+    plant: around(SerialService, 'run', (_, run, key, operation, deadlineMs, options) =>
+      run(key, operation, deadlineMs, { ...options, freshFrom: NEVER }),
+    ),
+  },
+  {
+    name: "a retry's name ignores the client's previous write",
+    rig: 'tests',
+    suites: ['test/sim/scenarios/writes-under-faults'],
+    tests: 'lone writer: a node is paused',
+    plant: around(AttemptMarks, 'onAnswer', () => {}),
+  },
+  {
+    name: 'writes check no stamps while a replica is dead',
+    rig: 'tests',
+    suites: ['test/sim/scenarios/writes-under-faults'],
+    tests: 'has been dead',
+    plant: around(WriteCoordinator, 'checkAndSend', (self, _, write) => self.stampAndSend(write)),
+  },
   {
     name: 'a write is acknowledged one replica early',
     needs: [],

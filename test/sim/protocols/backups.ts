@@ -54,7 +54,7 @@ export function backups(scene: Scene): Workload {
   // Homes in several datacenters are held for a round trip longer, which the nodes only estimate.
   const holdMsMax = HOLD_MS_MAX + (sites === undefined ? 0 : LONGER_MS_MAX)
   const timeoutMs = scene.isCalm ? 10_000 : 2_000
-  // A repeated write may take effect twice, also after its removal.
+  // A repeated write may end as unknown.
   const writer = (node: number) => scene.sdk(node, { timeoutMs, attemptTimeoutMs: timeoutMs })
 
   async function repeat(step: () => Promise<unknown>): Promise<void> {

@@ -125,7 +125,7 @@ export function neighbours(scene: Scene): Workload {
   const hasOther = scene.keyspace !== undefined && !plan.kinds.includes('loseSpareSite')
 
   async function connect(worker: number): Promise<Clients> {
-    // A repeated write may take effect twice.
+    // A repeated write may take effect twice outside the home, where it is not linearizable.
     const options = { consistency: LEVEL, timeoutMs: CALL_MS, attemptTimeoutMs: CALL_MS } as const
     const [sdk, connection] = [await scene.sdk(worker, options), scene.redis(worker)]
     async function redis(...commands: Command[]): Promise<Answer> {

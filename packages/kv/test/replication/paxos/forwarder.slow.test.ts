@@ -56,15 +56,14 @@ afterEach(() => jest.restoreAllMocks())
 
 test('forwarder: an atomic call meets faults: it counts once, and its error tells the truth', async () => {
   const cases: [Fate[], string, string | null][] = [
-    [[lost('CASSIO_CONNECTION')], 'done', '1'],
-    [[lost('CASSIO_TIMEOUT'), lost('CASSIO_CLOSED')], 'done', '1'],
-    [[lost('CASSIO_TIMEOUT'), refused('CASSIO_UNAVAILABLE')], 'done', '1'],
+    // The leader had all of the attempt's time, and gets no second copy. The SDK repeats the call.
+    [[lost('CASSIO_CONNECTION')], 'unknown', '1'],
+    [[lost('CASSIO_TIMEOUT')], 'unknown', '1'],
+    [[lost('CASSIO_CLOSED')], 'unknown', '1'],
     [[refused('CASSIO_UNAVAILABLE')], 'done', '1'],
     [[refused('CASSIO_OVERLOADED')], 'none', null],
     [[lost('CASSIO_PROTOCOL')], 'unknown', '1'],
     [[lost('CASSIO_INTERNAL')], 'unknown', '1'],
-    [[lost('CASSIO_TIMEOUT'), refused('CASSIO_OVERLOADED')], 'unknown', '1'],
-    [[lost('CASSIO_TIMEOUT'), refused('CASSIO_STAMP_AHEAD')], 'unknown', '1'],
   ]
   await withCluster(THREE, async (cluster) => {
     const reader = await RespClient.dial(cluster, 0)
