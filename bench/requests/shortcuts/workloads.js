@@ -382,6 +382,11 @@ const WORKLOADS = {
       return serial % 4 === 1 ? client.set('hot', 0) : client.get('hot')
     },
   ),
+  'client.gets-among-updates': bySdk(
+    'updates and gets of one key',
+    { nodes: 3, callers: 64 },
+    (client, serial) => (serial % 2 === 0 ? client.update('hot', () => serial) : client.get('hot')),
+  ),
   'client.shared-reads': bySdk(
     'transactions that read the same two keys',
     { nodes: 3, callers: 64 },

@@ -637,7 +637,11 @@ export abstract class KeyValueClient {
       checkNames(options, OptionNames.value)
       const isStored = wantsStored(options)
       if (!isSerial(options)) {
-        return this.core.caller.read(key, isStored ? stored : decoded, options as ReadOptions)
+        const { atomic, caller } = this.core
+        const shape = isStored ? stored : decoded
+        const mayJoin = atomic.changes.size > 0 && shape === AnswerShape.value
+        const joined = mayJoin ? atomic.getAmongUpdates<T>(key, options as ReadOptions) : undefined
+        return joined ?? caller.read(key, shape, options as ReadOptions)
       }
       const entry = this.core.atomic.get(key, isStored, options)
       if (decoded === AnswerShape.entry) return entry as Promise<T>

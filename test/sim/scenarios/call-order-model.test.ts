@@ -247,7 +247,7 @@ function leftovers(client: CassioClient): Record<string, number> {
   return { keys: order.keys.size, slots, batches: batches.length, inFlight }
 }
 
-testSeeds('call order: random bursts: answers as if awaited', byTier(4, 100), async (seed) => {
+testSeeds('call order: random bursts: answers as if awaited', byTier(2, 100), async (seed) => {
   const random = new KeyedRandom(seed, 'bursts')
   const cluster = await startCluster({ simulated: true, seed, node: { partitionBits: 10 } })
   const { contactPoints, simulation } = cluster

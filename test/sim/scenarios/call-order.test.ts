@@ -97,6 +97,11 @@ scenario(
         each.getEntry('between', options),
       ])
       expect(chained).toMatchObject(range(150).map((i) => [i + 1, { value: i + 1 }]))
+      const updated = await turns((i) => [
+        each.update('between', () => i, options),
+        each.get('between', options),
+      ])
+      expect(updated).toEqual(range(150).map((i) => [i, i]))
     }
     const entries = await turns((i) => [client.set('entry', i), client.getEntry('entry', options)])
     for (const [i, [receipt, entry]] of entries.entries())
@@ -127,6 +132,20 @@ scenario('merged writes are refused: the reads between them get the stored value
     { value: 'stored' },
     { reason: { applied: 'none' } },
   ])
+})
+
+scenario('one of several updates is refused: the gets between them keep their turns', async () => {
+  const calls = [1, Buffer.alloc(20_000_000), 3, Buffer.alloc(20_000_000)].flatMap((value) => [
+    client
+      .update('large', () => value)
+      .then(
+        () => 'ok',
+        ({ code }) => code,
+      ),
+    client.get('large'),
+  ])
+  const refused = 'CASSIO_VALUE_TOO_LARGE'
+  expect(await Promise.all(calls)).toEqual(['ok', 1, refused, 1, 'ok', 3, refused, 3])
 })
 
 scenario('transactions and other calls alternate: each builds on the one before', async () => {

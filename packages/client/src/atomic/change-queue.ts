@@ -260,9 +260,12 @@ class ChangeQueue {
     const writers = asked.filter(isWriter)
     // A single change may have caused the failure, say with too large a value. So retry each alone.
     const mayBeCausedByOne = writers.length > 1 && error.applied === 'none'
-    for (const { change } of writers) {
+    // A get keeps its turn, or fails if it could see the value of a later update.
+    for (const each of asked.filter((each) => isWriter(each) || each.change.isGet)) {
+      const { change } = each
       if (mayBeCausedByOne && change.time.ms > 0) await this.runAlone(change)
-      else change.reject(error)
+      else if (!change.isGet) change.reject(error)
+      else if (error.applied !== 'none') change.reject(new CassioError(error.code, error.message))
     }
     return asked.filter((each) => !isWriter(each)).map(({ change }) => change)
   }
@@ -340,7 +343,7 @@ function settle(change: PendingChange, decision: Decision): void {
 
 function noteConflict(change: PendingChange): void {
   change.conflicts += 1
-  if (change.conflicts < CONFLICTS_MAX) return
+  if (change.conflicts < CONFLICTS_MAX || change.isGet) return
   const message = `other clients have changed the key first, ${CONFLICTS_MAX} times in a row`
   const advice = 'Change it from fewer clients at a time, or use increment if it is a counter.'
   change.reject(new CassioError('CASSIO_OVERLOADED', message, { advice }))
@@ -351,7 +354,7 @@ export class ChangeQueues {
   /** Each key's newest queue, by the key's bytes as latin1. */
   private readonly queues = new KeyMap<ChangeQueue>()
   /** How many changes have not been answered yet. */
-  private size = 0
+  size = 0
   private readonly aborts = new AbortListeners<PendingChange>((change) => change.abort())
 
   /** @param sizeMax How many changes may be unanswered; more are refused. */
@@ -367,7 +370,12 @@ export class ChangeQueues {
    * @throws what the last call of `decide` threw; CassioError, with CASSIO_OVERLOADED when other
    * clients changed the key first each time.
    */
-  async run<Result>(key: Buffer, decide: Decide, time: CallDeadline): Promise<Result> {
+  async run<Result>(
+    key: Buffer,
+    decide: Decide,
+    time: CallDeadline,
+    isGet = false,
+  ): Promise<Result> {
     if (this.size >= this.sizeMax) {
       throw overloadedError(`${this.size} updates are in flight (inFlightMax)`)
     }
@@ -377,6 +385,7 @@ export class ChangeQueues {
         const ports = this.ports()
         const onResult = (result: unknown) => resolve(result as Result)
         const change = new PendingChange(decide, time, ports, this.aborts, onResult, reject)
+        change.isGet = isGet
         change.trace = this.calls.tracing?.take()
         try {
           if (!change.isOver) this.queueOf(key, ports).add(change)
@@ -387,6 +396,12 @@ export class ChangeQueues {
     } finally {
       this.size -= 1
     }
+  }
+
+  /** Whether the client's last call on the key is a change that has not begun. */
+  awaitsTurn(key: Buffer): boolean {
+    const hold = this.queues.get(key.toString('latin1'))?.hold
+    return hold?.isOpen === true && hold.queue?.key.last === hold
   }
 
   private queueOf(key: Buffer, ports: Pick<ClientPorts, 'clock' | 'timers'>): ChangeQueue {

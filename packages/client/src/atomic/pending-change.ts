@@ -38,6 +38,8 @@ export class PendingChange {
   /** How many times another client has changed the key first. */
   conflicts = 0
   isOver = false
+  /** Whether the caller has made a mere get: see `AtomicCalls.getAmongUpdates`. */
+  isGet = false
   /** The write in flight that contains this change. */
   sent: SerialParams | undefined
   trace: CallTrace | undefined
