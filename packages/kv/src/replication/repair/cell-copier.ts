@@ -5,6 +5,7 @@ import {
   expiredTombstone,
   invariant,
   isTombstone,
+  keepsFence,
   type RepairCells,
   reconcile,
   shareCqlPartition,
@@ -181,11 +182,11 @@ export class CellCopier {
     return isPurged ? expiredTombstone(newest, 0) : newest
   }
 
-  /** Whether a replica needs `newest`. If `newest` is dead, only a live `version` needs it. */
+  /** Whether a replica needs `newest`. A dead cell without a fence only hides a live one. */
   private lacks(version: Buffer | undefined, newest: Buffer): boolean {
     const { cutoffMs, judgedMs = cutoffMs } = this.context.limits
     if (version !== undefined && reconcile(version, 0, newest, 0) >= 0) return false
-    if (!isDeadIn(newest, 0, judgedMs)) return true
+    if (!isDeadIn(newest, 0, judgedMs) || keepsFence(newest, 0)) return true
     return version !== undefined && !isDeadIn(version, 0, judgedMs)
   }
 

@@ -114,7 +114,9 @@ test('fences: only leases and locks have used the keys: nothing stays', () =>
   Story.tell(async (story) => {
     const { client } = story
     const lease = await client.lease('worker', { ttlMs: 10_000 })
-    await lease.setMany(['ended', 'recreated'].map((key) => [key, 1]))
+    await lease.setMany(['ended', 'deleted', 'taken', 'recreated'].map((key) => [key, 1]))
+    await lease.del('deleted')
+    await deleteAtomically(client, 'taken')
     await lease.release()
     await client.update('recreated', () => 1)
     await deleteAtomically(client, 'recreated')
@@ -122,4 +124,18 @@ test('fences: only leases and locks have used the keys: nothing stays', () =>
     await story.cluster.simulation.sleep(120_000)
     await story.purge()
     expect(await story.keysOf(0)).toEqual([])
+  }))
+
+test('fences: two replicas have purged them: a full repair restores them', () =>
+  Story.tell(async (story) => {
+    const { client, stores } = story
+    await story.deleteWithFence('deleted')
+    await client.set('expired', 'small', { ...LATER, ttlMs: 5_000 })
+    await story.purge()
+    const keys = ['deleted', 'expired']
+    const partitions = keys.map(partitionOfKey).sort((a, b) => a - b)
+    for (const store of stores.slice(1)) await store.drop(partitions)
+    await story.purge()
+    for (const index of [0, 1, 2]) expect(await story.keysOf(index)).toEqual(keys)
+    expect(await client.repair({ full: true })).toMatchObject({ differed: 0 })
   }))

@@ -317,7 +317,7 @@ export function advance(input: AdvanceInput): Advance {
       else if (lock !== keyState.lock) keyState = { ...keyState, lock }
       else if (effect.fence !== undefined && effect.fence > keyState.fence) {
         hasEffect = true
-        keyState = { ...keyState, fence: effect.fence, owner: undefined }
+        keyState = { ...keyState, fence: effect.fence, owner: effect.owner }
       }
       if ((next !== undefined || isKept) && (isAskedFor(task) || mayEndWithPlain(done))) {
         done.push({ token: first!, at, result: unpooled(resultToKeep(task, result, stamp)) })
