@@ -13,7 +13,7 @@ class Received {
   /** The leaves of the last page. Most partitions have one page, whose bytes compare quickly. */
   private leaves = NO_BYTES
   /** Each leaf's hash, summed over the earlier pages, as two 32-bit halves. */
-  private lanes: Uint32Array | undefined
+  private words: Uint32Array | undefined
   /** The entries that `take` has not removed yet, back to back in key order. */
   entries = NO_BYTES
   /** The last key that the pages cover; undefined before the first page and after the last. */
@@ -29,20 +29,20 @@ class Received {
   }
 
   /** If false, only `sums` can tell whether the leaves are equal. */
-  hasLeavesOf({ lanes, leaves }: Received): boolean {
-    return this.lanes === undefined && lanes === undefined && areEqual(this.leaves, leaves)
+  hasLeavesOf({ words, leaves }: Received): boolean {
+    return this.words === undefined && words === undefined && areEqual(this.leaves, leaves)
   }
 
-  /** Returns `lanes`, with the last page added. */
+  /** Returns `words`, with the last page added. */
   sums(): Uint32Array {
     const { leaves } = this
-    this.lanes ??= new Uint32Array(DIGEST_LEAVES * 2)
+    this.words ??= new Uint32Array(DIGEST_LEAVES * 2)
     for (let at = 0; at < leaves.length; at += PAGE_LEAF_BYTES) {
-      this.lanes[2 * leaves[at]!]! += leaves.readUInt32BE(at + 1)
-      this.lanes[2 * leaves[at]! + 1]! += leaves.readUInt32BE(at + 5)
+      this.words[2 * leaves[at]!]! += leaves.readUInt32BE(at + 1)
+      this.words[2 * leaves[at]! + 1]! += leaves.readUInt32BE(at + 5)
     }
     this.leaves = NO_BYTES
-    return this.lanes
+    return this.words
   }
 
   /** Removes the entries up to a key, inclusive; all if it is undefined. */
@@ -124,10 +124,10 @@ export class DigestReader {
     const [own, ...others] = all.map((each) => each.sums())
     let bits: Buffer | undefined
     for (const other of others) {
-      for (let lane = 0; lane < DIGEST_LEAVES * 2; lane += 1) {
-        if (own![lane] === other[lane]) continue
+      for (let word = 0; word < DIGEST_LEAVES * 2; word += 1) {
+        if (own![word] === other[word]) continue
         bits ??= Buffer.alloc(DIGEST_LEAVES / 8)
-        bits[lane >>> 4]! |= 1 << ((lane >>> 1) & 7)
+        bits[word >>> 4]! |= 1 << ((word >>> 1) & 7)
       }
     }
     return bits
