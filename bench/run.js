@@ -69,6 +69,7 @@ const BENCHMARKS = {
   streams: { about: 'the cost of XADD on streams of several sizes' },
   tls: { about: 'requests and connections with and without TLS' },
   transfer: { about: 'export and import' },
+  'unknown-writes': { about: 'sets that fail when a simulated node is killed or paused' },
   values: { about: 'large values, in nodes and in the storage engine' },
   vectors: { about: 'recall and processor time of vector search, beside Cassandra' },
   versions: { about: 'processor time of a request, beside another version' },
