@@ -94,7 +94,6 @@ test.each<[string, Buffer, Buffer, string]>([
   ['its value', plainCell(1_100), plainCell(0), 'done'],
   ['its value and TTL', plainCell(1_100, 'x', 8_100), plainCell(0, 'x', 9_000), 'done'],
   ['its value, which has expired', plainCell(1_100, 'x', 1_200), plainCell(0, 'x', 2_100), 'done'],
-  ['its tombstone', plainCell(1_100, null), plainCell(0, null), 'done'],
 ])(
   'a repeated plain write: a later plain write has left %s: no effect',
   (_, cell, written, state) => {
@@ -102,6 +101,15 @@ test.each<[string, Buffer, Buffer, string]>([
     expect([states, changed]).toEqual([[state], stampText(cell, CELL_STAMP_AT)])
   },
 )
+
+test('a repeated delete: the key is absent: it has its own stamp, and replaces no set', () => {
+  const del = carryOut(plainCell(1_100, null), 2_000, repeatedSince(1_000, plainCell(0, null)))
+  const stamp = stampText(ballotOf(2_000), 0)
+  expect(del.outcomes).toEqual([{ state: 'done', result: { applied: true, stamp } }])
+  const freshFrom = momentOf(stampText(ballotOf(1_500), 0))
+  const set = repeatedSince(1_001, undefined, { freshFrom })
+  expect(carryOut(del.cell, 2_100, set).states).toEqual(['unknown'])
+})
 
 test('a repeated plain write: its value has got a fence since: unknown', () => {
   const fence = momentOf(stampText(ballotOf(1_150), 0))

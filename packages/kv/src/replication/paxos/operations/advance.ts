@@ -271,8 +271,13 @@ export function advance(input: AdvanceInput): Advance {
     const stored = changed === before.changed ? newest && liveValueOf(newest, 0) : keyState.value
     // A plain write would discard the fencing token.
     if (fence === NEVER && leavesSame(task, stored, at, wallMs)) {
-      isDoneBefore = true
-      return acknowledged(changed === NO_STAMP ? stamp : changed)
+      if (isTombstone(task.written, 0)) {
+        // All deletes look alike, and each needs a stamp of its own. The record must not list this
+        // one: it may have taken effect long ago, so it replaces no other write in doubt.
+        keyState = afterWrite(key, keyState, { next: null, result: null }, stamp, keyState.lock)
+        hasEffect = true
+      } else isDoneBefore = true
+      return acknowledged(keyState.changed)
     }
     const overwritten = overwrittenStamp(task, done)
     return overwritten === undefined ? { state: 'unknown' } : acknowledged(overwritten)

@@ -26,6 +26,7 @@ import {
  * within its call, and where no read can tell that it is missing:
  *
  * 1. The key holds exactly what the write would leave (`leavesSame`). The write's place is now.
+ *    A set shares the key's stamp. A delete renews the stamp of the absent key.
  * 2. Another plain write has taken effect during the call (`overwrittenStamp`). That write ignores
  *    what it replaces, so the place is directly before it.
  *
