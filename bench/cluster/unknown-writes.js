@@ -1,19 +1,20 @@
 /**
  * How often a `set` fails when a node is killed or paused, in simulated clusters of three nodes.
  *
- *   npm run bench -- unknown-writes [--seeds 20] [--repository DIR] [--json]
- *                                   [--out bench/results/unknown-writes]
+ *   npm run bench -- unknown-writes [--seeds 20] [--repository DIR]
  *
  * Eight clients write, back to back or with pauses. A write is *in flight* if it began before the
  * fault and ended after it. The figures are the same in each run. --repository measures another build.
  */
-const { resolve } = require('node:path')
-const { table } = require('../common/markdown')
-const { fail, printReport, readFlags } = require('../common/report')
+const { join, resolve } = require('node:path')
+const { parseArgs } = require('node:util')
 
-const flags = /** @type {{ seeds: string, repository: string }} */ (
-  /** @type {unknown} */ (readFlags({ seeds: { type: 'string', default: '20' } }))
-)
+const { values: flags } = parseArgs({
+  options: {
+    seeds: { type: 'string', default: '20' },
+    repository: { type: 'string', default: join(__dirname, '../..') },
+  },
+})
 const { CassioClient } = require(resolve(flags.repository, 'packages/client'))
 const { startCluster } = require(resolve(flags.repository, 'packages/server'))
 
@@ -77,19 +78,11 @@ async function main() {
     for (let seed = 1; seed <= Number(flags.seeds); seed += 1) await measure(seed, fault, counts)
     rows.push(...counts.map((each, turn) => ({ fault, load: LOADS[turn].name, ...each })))
   }
-  const head = [
-    'fault',
-    'load',
-    'in flight',
-    `begun within ${AFTER_MS} ms`,
-    'unknown',
-    'not applied',
-  ]
-  const cells = rows.map(({ fault, load, inFlight, writes, unknown, failed }) => {
-    return [fault, load, inFlight, writes, unknown, failed].map(String)
-  })
-  const intro = `Each row has ${flags.seeds} faults, in simulated clusters with the seeds from 1.`
-  printReport(flags, `# Unknown writes\n\n${intro}\n\n${table(head, cells)}\n`, rows)
+  console.log(`Each row has ${flags.seeds} faults. 'writes' began within ${AFTER_MS} ms after one.`)
+  console.table(rows)
 }
 
-main().catch(fail)
+main().catch((error) => {
+  console.error(error)
+  process.exit(1)
+})

@@ -97,6 +97,9 @@ afterEach(() => jest.restoreAllMocks())
 test('scenario: a paused coordinator gets the deciding answer before its timers: no late stamp', async () => {
   const { cluster, ours, theirs } = await startWithNewerVersion([1, 2])
   const { counters, transport } = cluster.node(0).context
+  // After a stamp check, the write would meet no newer version.
+  const writes = WriteCoordinator.prototype as unknown as Record<string, () => void>
+  jest.spyOn(writes, 'checkAndSend').mockImplementation(writes.stampAndSend)
   let deliver = () => {}
   const onAck = jest.spyOn(WriteCoordinator.prototype, 'onAck')
   onAck.mockImplementationOnce(function (this: WriteCoordinator, write, member, buffer, from, to) {

@@ -2,7 +2,7 @@ import { CassioClient } from '@cassiopeia/client'
 import { startCluster } from '@cassiopeia/server'
 import { Contention } from '../../../packages/kv/src/replication/coordinator/contention'
 
-test('write affinity: clients write the same keys: conflicts end, and a paused node fails no call', async () => {
+test('write affinity: clients write the same keys: conflicts end, and a node that stays paused fails no call', async () => {
   const cluster = await startCluster({ simulated: true, nodes: 3, seed: 'write-affinity' })
   const { contactPoints } = cluster
   const clients = Array.from(
@@ -25,6 +25,11 @@ test('write affinity: clients write the same keys: conflicts end, and a paused n
   await cluster.advance(1_100)
   expect(await conflictsOf(40)).toBeLessThan(before / 10)
   cluster.pause(0)
+  // Writes that the node has taken are in doubt, because other clients write their keys too.
+  const writes = clients.flatMap((client) => clients.map((_, key) => client.set(`k${key}`, -1)))
+  const early = writes.map((write) => write.catch(({ applied }) => expect(applied).toBe('unknown')))
+  await cluster.advance(1_000)
+  await cluster.run(Promise.all(early))
   await conflictsOf(3)
   cluster.resume(0)
   await cluster.run(Promise.all(clients.map((client) => client.disconnect())))

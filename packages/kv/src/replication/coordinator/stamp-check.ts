@@ -4,7 +4,7 @@ import type { ReadCoordinator } from './read-coordinator'
 
 /**
  * While a replica is dead or slow, a write at QUORUM asks a quorum for the key's newest stamp before
- * it takes its own. That costs a round trip without a sync, and no value is sent.
+ * it takes its own. That costs a round trip and a read on each replica, but no value is sent.
  *
  * Without this check, concurrent writes would end as unknown. If one replica accepts a write and
  * another has a newer version, only the missing replica can tell whether that version was

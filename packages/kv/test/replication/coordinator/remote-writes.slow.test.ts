@@ -38,7 +38,7 @@ async function untilHintsAreDelivered(index: number): Promise<void> {
 }
 
 test.each([3, 2])(
-  'remote writes: a home of %i live nodes replaces them: no reads',
+  'remote writes: a home of %i live nodes replaces them: no reads but those of the stamp check',
   async (live) => {
     cluster = await startSites()
     const home = cluster.nodesIn('east')
@@ -50,7 +50,7 @@ test.each([3, 2])(
     const reads = () => home.map((it) => partsOf(cluster, it).store.stats().reads)
     const before = reads()
     await setAll(new Door(cluster, EAST), keys, 'east')
-    expect(reads()).toEqual(before)
+    expect(reads()).toEqual(before.map((count) => count + (live < 3 ? keys.length : 0)))
   },
 )
 

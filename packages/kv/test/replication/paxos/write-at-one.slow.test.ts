@@ -115,7 +115,7 @@ test.each<[string, Step]>([
     const meanwhile: Step = async (client, cluster) => {
       await step(client, cluster)
       const { cell } = await cluster.run<{ cell: Buffer }>(
-        partsOf(cluster, 0).serial.lookUpCell(KEY),
+        partsOf(cluster, 0).serial.lookUpCell(KEY, Number.POSITIVE_INFINITY),
       )
       expect(isSerial(cell, 0)).toBe(false)
     }
@@ -169,7 +169,7 @@ describe('write at ONE: a round has missed it', () => {
           for (const node of [0, 1]) await cluster.run(partsOf(cluster, node).store.compact())
         }
         const { cell } = await cluster.run<{ cell: Buffer }>(
-          partsOf(cluster, 0).serial.lookUpCell(KEY),
+          partsOf(cluster, 0).serial.lookUpCell(KEY, Number.POSITIVE_INFINITY),
         )
         expect(isTombstone(cell, 0)).toBe(true)
       }
@@ -355,7 +355,9 @@ describe('write at ONE: a failed write has replaced its only copy', () => {
       await cluster.run(client.del('k', { consistency: 'ALL' }))
       await inTurn(pause, pause, pause, repair, pause)(client, cluster)
       for (const node of [0, 1, 2]) await cluster.run(partsOf(cluster, node).store.compact())
-      const { cell } = await cluster.run<Internal>(partsOf(cluster, 0).serial.lookUpCell(KEY))
+      const { cell } = await cluster.run<Internal>(
+        partsOf(cluster, 0).serial.lookUpCell(KEY, Number.POSITIVE_INFINITY),
+      )
       expect(cell).toBeUndefined()
     }
     const read = inTurn(

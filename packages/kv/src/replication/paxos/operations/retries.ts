@@ -82,6 +82,8 @@ export function leavesSame(
   const cell = retry.written!
   if (stored === undefined) return isTombstone(cell, 0)
   if (isTombstone(cell, 0)) return stored.expiryMs > 0 && stored.expiryMs <= wallMs
+  // The first attempt's node knows its stamps, and would have recognised its own value by them.
+  if (retry.tokens.length > 1) return false
   if (stored.kind !== cellKind(cell, 0) || !cellValue(cell, 0).equals(stored.bytes)) return false
   const expiryMs = cellExpiryMs(cell, 0)
   if (expiryMs === 0 || stored.expiryMs === 0) return expiryMs === stored.expiryMs
