@@ -29,7 +29,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { ElementSession } from '../../headers/element-session'
 import { isLater } from '../../replica/promises'
-import { mayEndWithPlain, isInDoubt, leavesSame, overwrittenStamp, plainResult } from './retries'
+import { isInDoubt, leavesSame, mayEndWithPlain, overwrittenStamp, plainResult } from './retries'
 
 /**
  * Carries out the operations of a Paxos round on the newest cell of a key, and builds the next
@@ -432,9 +432,13 @@ function stampBefore(last: StampText, others: number): StampText {
 /** The state of a key for a caller that only reads. */
 export function keyStateOf(newest: Buffer | undefined, wallMs: number): KeyState {
   const hasRecord = newest !== undefined && isSerial(newest, 0)
-  const { changed, fence, owner, precedence, lock }: Omit<SerialRecord, 'since' | 'done'> = hasRecord
-    ? serialStateOf(newest, 0)
-    : { changed: newest === undefined ? NO_STAMP : stampText(newest, CELL_STAMP_AT), fence: NEVER }
+  const { changed, fence, owner, precedence, lock }: Omit<SerialRecord, 'since' | 'done'> =
+    hasRecord
+      ? serialStateOf(newest, 0)
+      : {
+          changed: newest === undefined ? NO_STAMP : stampText(newest, CELL_STAMP_AT),
+          fence: NEVER,
+        }
   const held = lock && heldLock(lock, false)
   const value = newest && liveValueOf(newest, 0, wallMs)
   return { value, changed, fence, owner, precedence, lock: held }
