@@ -26,21 +26,42 @@ const LATE_MS = 50
  */
 const CONTENDED_LATE_MS = 10
 const CONFLICT_MS = 2_000
-
 /**
- * Whether a replica that could break a tie is unlikely to answer in time.
- * @param calmMs The time since one of this node's writes has met a newer version.
+ * Replicas of a busy cluster are often late for a moment, and checks would add to their load. So a
+ * replica must have been late for this long, unless it is `LATE_MS` late while writes conflict.
  */
-export function needsStampCheck({ view, members, core }: WriteOperation, calmMs: number): boolean {
-  if (!core.isLinearizable || members.length < 3) return false
-  const lateMsMin = calmMs < CONFLICT_MS ? CONTENDED_LATE_MS : LATE_MS
-  for (let replica = 0; replica < members.length; replica += 1) {
-    const member = members[replica]!
-    const peer = view.peers[member]
-    const lateMs = peer === undefined ? view.own.excessLagMs : peer.delayMs - peer.delay.usualMs
-    if ((lateMs >= lateMsMin || !view.isLive(member)) && core.counts(replica)) return true
+const LASTING_MS = 500
+
+/** Decides which writes need the check. */
+export class LateReplicas {
+  /** When a write last met a newer version. */
+  conflictMs = Number.NEGATIVE_INFINITY
+  /** By member index: since when each write has found the member late. */
+  private readonly sinceMs = new Map<number, number>()
+
+  /** Whether a replica that could break a tie is unlikely to answer in time. */
+  needCheck({ view, members, core, startedMs }: WriteOperation): boolean {
+    if (!core.isLinearizable || members.length < 3) return false
+    const isContended = startedMs - this.conflictMs < CONFLICT_MS
+    for (let replica = 0; replica < members.length; replica += 1) {
+      const member = members[replica]!
+      const peer = view.peers[member]
+      const lateMs = peer === undefined ? view.own.excessLagMs : peer.delayMs - peer.delay.usualMs
+      const isLate = this.isLate(member, lateMs, isContended, startedMs)
+      if ((isLate || !view.isLive(member)) && core.counts(replica)) return true
+    }
+    return false
   }
-  return false
+
+  private isLate(member: number, lateMs: number, isContended: boolean, nowMs: number): boolean {
+    if (lateMs < (isContended ? CONTENDED_LATE_MS : LATE_MS)) {
+      if (this.sinceMs.size > 0) this.sinceMs.delete(member)
+      return false
+    }
+    const sinceMs = this.sinceMs.get(member) ?? nowMs - lateMs
+    this.sinceMs.set(member, sinceMs)
+    return nowMs - sinceMs >= LASTING_MS || (isContended && lateMs >= LATE_MS)
+  }
 }
 
 /**

@@ -46,7 +46,7 @@ import { isIn } from './read-core'
 import { REMOTE_LINGERING_SHARE, RemoteWrites } from './remote-writes'
 import { repeatsAtomically } from './retry-rule'
 import { type SingleReplicaWrite, SingleReplicaWrites } from './single-replica-writes'
-import { checkStamps, needsStampCheck } from './stamp-check'
+import { checkStamps, LateReplicas } from './stamp-check'
 import { SupersededWrites } from './superseded-writes'
 import { isVoid, WriteConflicts } from './write-conflicts'
 import { WriteStep } from './write-core'
@@ -108,8 +108,7 @@ export class WriteCoordinator implements WriteSink {
   /** Acknowledged writes that still wait for some replica, and their bytes. */
   lingering = 0
   private lingeringBytes = 0
-  /** When a write last met a newer version. */
-  private dominatedMs = Number.NEGATIVE_INFINITY
+  private readonly late = new LateReplicas()
 
   /** The buffer in which `reserve` has reserved memory. */
   reservedBuffer: Buffer = Buffer.alloc(0)
@@ -216,7 +215,7 @@ export class WriteCoordinator implements WriteSink {
     shared.counters.writes += 1
     shared.watch(write, deadlineMs)
     if (hasGivenStamp(write.cell, write.cellAt)) this.send(write)
-    else if (needsStampCheck(write, write.startedMs - this.dominatedMs)) this.checkAndSend(write)
+    else if (this.late.needCheck(write)) this.checkAndSend(write)
     else this.stampAndSend(write)
   }
 
@@ -550,7 +549,7 @@ export class WriteCoordinator implements WriteSink {
 
   /** Takes the step that `WriteCore` has chosen after an answer. */
   private perform(write: WriteOperation, step: WriteStep): void {
-    if (write.core.dominated) this.dominatedMs = this.shared.ports.time.nowMs
+    if (write.core.dominated) this.late.conflictMs = this.shared.ports.time.nowMs
     if (write.acknowledged) {
       if (write.core.pending === 0) this.settle(write)
     } else if (step === WriteStep.written && write.core.dominated && mayVanish(write)) {
