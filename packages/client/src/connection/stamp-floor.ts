@@ -1,4 +1,9 @@
-import { CELL_STAMP_AT, STAMP_COUNTER_MAX, STAMP_MS_MAX } from '@cassiopeia/protocol'
+import {
+  CELL_STAMP_AT,
+  STAMP_COUNTER_MAX,
+  STAMP_MS_MAX,
+  writeStampTime,
+} from '@cassiopeia/protocol'
 
 /**
  * A reading of a node's hybrid logical clock, from which the node takes its stamps. `ceilingMs` is
@@ -84,6 +89,5 @@ export function stampFloor(readings: readonly HybridReading[], nowMs: number): n
 
 /** Marks `cell` as needing a stamp above this time and counter. */
 export function raiseStamp(cell: Buffer, floorMs: number, counter = STAMP_COUNTER_MAX): void {
-  cell.writeUIntBE(floorMs, CELL_STAMP_AT, 6)
-  cell.writeUInt16BE(counter, CELL_STAMP_AT + 6)
+  writeStampTime(cell, CELL_STAMP_AT, floorMs, counter)
 }

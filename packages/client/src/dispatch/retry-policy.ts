@@ -126,8 +126,10 @@ export function attemptLife(
   earlier: number,
   travelMs = 0,
 ): number {
-  const workMs = Math.max(attemptTimeoutMs, ATTEMPT_LATENCIES * usualMs) * 2 ** earlier
-  const life = workMs + travelMs * TRAVEL_GROWTH ** earlier
+  const workMs = Math.max(attemptTimeoutMs, ATTEMPT_LATENCIES * usualMs)
+  // Powers are slow, and almost all attempts are the first.
+  const life =
+    earlier === 0 ? workMs + travelMs : workMs * 2 ** earlier + travelMs * TRAVEL_GROWTH ** earlier
   return leftMs < life + 2 * ATTEMPT_GRACE_MS ? leftMs : life
 }
 

@@ -63,9 +63,10 @@ function bestOf<T extends Routable>(
   let best: T | undefined
   let bestRank = Number.POSITIVE_INFINITY
   let bestLoad = 0
-  const quickestMs = quickestOf(nodes)
-  for (let i = 0; i < count; i += 1) {
-    const node = nodes[(turn + i) % count]!
+  const quickestMs = count > 1 ? quickestOf(nodes) : Number.POSITIVE_INFINITY
+  const first = count > 1 ? turn % count : 0
+  for (let i = first; i < first + count; i += 1) {
+    const node = nodes[i < count ? i : i - count]!
     if (!node.isReady || !node.canBuffer(request.bytes)) continue
     const nodeRank = rank(node, request, nowMs)
     if (nodeRank > bestRank || nodeRank === Number.POSITIVE_INFINITY) continue

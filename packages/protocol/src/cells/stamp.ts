@@ -46,12 +46,17 @@ export function writeStamp(
   counter: number,
   tag: Buffer,
 ): void {
+  writeStampTime(bytes, at, ms, counter)
+  // For so few bytes a loop is faster than `Buffer.copy`.
+  for (let i = 0; i < STAMP_TAG_BYTES; i += 1) bytes[at + 8 + i] = tag[i]!
+}
+
+/** Like `writeStamp`, but leaves the tag as it is. */
+export function writeStampTime(bytes: Buffer, at: number, ms: number, counter: number): void {
   const high = Math.floor(ms / 2 ** 32)
   writeUint16(bytes, at, high)
   writeUint32(bytes, at + 2, ms - high * 2 ** 32)
   writeUint16(bytes, at + 6, counter)
-  // For so few bytes a loop is faster than `Buffer.copy`.
-  for (let i = 0; i < STAMP_TAG_BYTES; i += 1) bytes[at + 8 + i] = tag[i]!
 }
 
 /**
