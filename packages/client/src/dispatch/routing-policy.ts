@@ -6,6 +6,9 @@
 /** Replaces the key's hash in a call that concerns no key, so that any node may serve it. */
 export const ANY_NODE = -1
 
+/** The `rank` of a silent node that has just failed the request. */
+const RANK_MAX = 3
+
 export interface Routable {
   readonly isReady: boolean
   /** How many requests the node was given and has not answered yet. */
@@ -46,8 +49,9 @@ export function chooseNode<T extends Routable>(
   turn: number,
   nowMs: number,
 ): T | undefined {
+  const firstRate = bestOf(replicas, request, turn, nowMs, 0)
+  if (firstRate !== undefined) return firstRate
   const replica = bestOf(replicas, request, turn, nowMs)
-  if (replica !== undefined && rank(replica, request, nowMs) === 0) return replica
   const other = bestOf(allNodes, request, turn, nowMs)
   if (replica === undefined || other === undefined) return replica ?? other
   return rank(other, request, nowMs) < rank(replica, request, nowMs) ? other : replica
@@ -58,18 +62,19 @@ function bestOf<T extends Routable>(
   request: RoutableRequest<T>,
   turn: number,
   nowMs: number,
+  rankMax = RANK_MAX,
 ): T | undefined {
   const count = nodes.length
   let best: T | undefined
-  let bestRank = Number.POSITIVE_INFINITY
-  let bestLoad = 0
+  let bestRank = rankMax
+  let bestLoad = Number.POSITIVE_INFINITY
   const quickestMs = count > 1 ? quickestOf(nodes) : Number.POSITIVE_INFINITY
   const first = count > 1 ? turn % count : 0
   for (let i = first; i < first + count; i += 1) {
     const node = nodes[i < count ? i : i - count]!
     if (!node.isReady || !node.canBuffer(request.bytes)) continue
     const nodeRank = rank(node, request, nowMs)
-    if (nodeRank > bestRank || nodeRank === Number.POSITIVE_INFINITY) continue
+    if (nodeRank > bestRank) continue
     const load = node.inFlight + handicap(node, quickestMs)
     if (nodeRank === bestRank && load >= bestLoad) continue
     best = node
@@ -107,10 +112,10 @@ export function isSlow(node: Routable, others: readonly Routable[]): boolean {
   return node.delay.ms > 2 * EQUAL_FACTOR * quickestOf(others)
 }
 
-/** 0 is best; Infinity means that the node must not be asked. */
+/** 0 is best; a node above `RANK_MAX` must not be asked. */
 function rank<T extends Routable>(node: T, request: RoutableRequest<T>, nowMs: number): number {
   const reluctance = request.reluctance(node)
-  if (reluctance === Avoidance.never) return Number.POSITIVE_INFINITY
+  if (reluctance === Avoidance.never) return RANK_MAX + 1
   return reluctance + (node.isResponsive(nowMs) ? 0 : 2)
 }
 

@@ -1,7 +1,7 @@
 import type { Operation } from '../operation'
 
-/** The size of both tables; a power of two, well above the usual calls in flight. */
-const SLOTS = 4_096
+/** The size of both tables; a power of two, above the usual calls in flight. */
+const SLOTS = 1_024
 
 /** Each slot has the newest call of a doubly linked list. */
 type Table = (Operation | undefined)[]
