@@ -34,7 +34,8 @@ export interface ForwardedCall {
   readonly isPlain?: boolean
   /**
    * The caller tries again elsewhere after the deadline, as the SDK does. So the other node gets all
-   * the time. Otherwise it gets half, and this node needs the rest if the other one is lost.
+   * the time (but see `SHORT_CALL_MS`). Otherwise it gets half, and this node needs the rest if the
+   * other one is lost.
    */
   readonly isOneAttempt?: boolean
 }
@@ -68,6 +69,8 @@ export interface ForwarderParts {
 const GRACE_MS = 20
 /** A call with less time left than this is not retried at the node that it was forwarded to. */
 const ASKED_MS_MIN = 100
+/** The SDK gives an atomic write less time than this only if it can hardly make another attempt. */
+const SHORT_CALL_MS = 500
 /** With several home datacenters, a change of leaders costs more than a lag below this. */
 const WIDE_LAG_MS_MAX = 500
 /** A read is not forwarded for longer than this, since the leader may hang. */
@@ -250,7 +253,8 @@ export class Forwarder {
     const { calls, time, ports } = this.parts
     const { method, params, carried, bytes, isOneAttempt = false } = call
     const leftMs = call.homeRequest.deadlineMs - time.nowMs
-    const givenMs = Math.max(1, leftMs / 2, isOneAttempt ? leftMs - GRACE_MS : 0)
+    const getsAll = isOneAttempt && (leftMs >= SHORT_CALL_MS || call.isPlain || call.isRead)
+    const givenMs = Math.max(1, leftMs / 2, getsAll ? leftMs - GRACE_MS : 0)
     const endMs = time.nowMs + givenMs
     try {
       const answer = await (carried === undefined
