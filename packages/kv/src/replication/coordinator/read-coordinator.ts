@@ -279,7 +279,7 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
   onDue(read: ReadOperation): void {
     const isLate = this.shared.ports.time.nowMs >= read.deadlineMs
     if (isLate || ((read.core.pending & read.remote) !== 0 && !this.shared.stall(read))) {
-      this.shared.counters.timeouts += 1
+      if (!read.requester.isBackground) this.shared.counters.timeouts += 1
       this.giveUp(read, 'CASSIO_TIMEOUT')
       return
     }

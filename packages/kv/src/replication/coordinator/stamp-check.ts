@@ -1,4 +1,5 @@
 import { cellKey } from '@cassiopeia/protocol'
+import type { ClusterView } from '../../cluster/topology/cluster-view'
 import type { Requester, WriteOperation } from './operation'
 import type { ReadCoordinator } from './read-coordinator'
 
@@ -43,14 +44,19 @@ export class LateReplicas {
   needCheck({ view, members, core, startedMs }: WriteOperation): boolean {
     if (!core.isLinearizable || members.length < 3) return false
     const isContended = startedMs - this.conflictMs < CONFLICT_MS
+    let worstMs = 0
     for (let replica = 0; replica < members.length; replica += 1) {
       const member = members[replica]!
-      const peer = view.peers[member]
-      const lateMs = peer === undefined ? view.own.excessLagMs : peer.delayMs - peer.delay.usualMs
-      const isLate = this.isLate(member, lateMs, isContended, startedMs)
-      if ((isLate || !view.isLive(member)) && core.counts(replica)) return true
+      if (!core.counts(replica)) continue
+      if (!view.isLive(member)) return true
+      const lateMs = lateMsOf(view, member)
+      if (this.isLate(member, lateMs, isContended, startedMs)) worstMs = Math.max(worstMs, lateMs)
     }
-    return false
+    if (worstMs === 0) return false
+    // If most replicas are about as late, the check would wait for them too.
+    const counted = members.filter((_, replica) => core.counts(replica))
+    const asLate = counted.filter((member) => lateMsOf(view, member) > worstMs / 2)
+    return 2 * asLate.length < counted.length
   }
 
   private isLate(member: number, lateMs: number, isContended: boolean, nowMs: number): boolean {
@@ -64,13 +70,18 @@ export class LateReplicas {
   }
 }
 
+function lateMsOf(view: ClusterView, member: number): number {
+  const peer = view.peers[member]
+  return peer === undefined ? view.own.excessLagMs : peer.delayMs - peer.delay.usualMs
+}
+
 /**
- * Asks a quorum for the stamps of the write's key.
+ * Asks a quorum for the stamps of the write's key, for at most half of the write's time.
  * @param onEnd Gets the newest stamp, or undefined if the check has failed.
  */
 export function checkStamps(
   reads: Pick<ReadCoordinator, 'get'>,
-  { cell, cellAt, level, deadlineMs, partition, hash }: WriteOperation,
+  { cell, cellAt, level, startedMs, deadlineMs, partition, hash }: WriteOperation,
   onEnd: (newest: Buffer | undefined) => void,
 ): void {
   const onFailed = () => onEnd(undefined)
@@ -83,5 +94,6 @@ export function checkStamps(
     onFailed,
   }
   const key = cellKey(cell, cellAt)
-  reads.get(requester, 0, level, deadlineMs, key, 0, key.length, partition, hash)
+  const untilMs = (startedMs + deadlineMs) / 2
+  reads.get(requester, 0, level, untilMs, key, 0, key.length, partition, hash)
 }
