@@ -7,6 +7,7 @@ function made(
   [begin, end = Number.POSITIVE_INFINITY]: readonly number[],
   reads: Keys,
   writes: Readonly<Record<string, string>> = {},
+  more: Partial<Transacted> = {},
 ): Transacted {
   return {
     name,
@@ -15,6 +16,7 @@ function made(
     outcome: end === Number.POSITIVE_INFINITY ? 'unknown' : 'ok',
     reads: new Map(Object.entries(reads)),
     writes: new Map(Object.entries(writes)),
+    ...more,
   }
 }
 

@@ -149,7 +149,7 @@ test(
     process.stderr.write(`${JSON.stringify(Object.fromEntries(run.counts), undefined, 2)}\n`)
     // A claim on the lock that a kill cut short may stay behind: some bytes that nobody heeds.
     const names = readdirSync(`${directory}/store`).filter((name) => !/^(LOCK\.|owner-)/.test(name))
-    expect(names).toEqual(['MANIFEST', 'commit-log', 'tables'])
+    expect(names).toEqual(['MANIFEST', 'commit-log', 'tables', 'watermarks'])
     expect(run.counts.get('acknowledged writes')).toBeGreaterThan(KILLS)
     // In the first rounds the store may be killed before its first flush.
     if (IS_DEEP) expect(run.counts.get('openings with tables')).toBeGreaterThan(KILLS / 2)

@@ -80,14 +80,16 @@ describe('requests of a user that no SDK sends', () => {
       }),
   )
 
-  it('put: a repeat whose name lies before 1970: written as if it had no name', () =>
+  it('put: a repeat whose name lies before 1970: it is in doubt, and the next put works', () =>
     withAccess(async (world, cluster) => {
       await world.add('ryan', grant('write', 'own/'))
       const wire = await connectAs(cluster, 'ryan')
       const cell = cellOf(KEY, 'v')
       cell.write('000001ffffffffff', CELL_STAMP_AT + 8, 'hex')
       wire.put(1, cell, { deadline: FOR_EVER })
-      expect(await wire.answer(1)).toBe('written')
+      expect(await wire.answer(1)).toBe('CASSIO_TIMEOUT')
+      wire.put(2, cellOf(KEY, 'v'), { deadline: FOR_EVER })
+      expect(await wire.answer(2)).toBe('written')
     }))
 
   it('serial: a name, stamp or fence in a list instead of a text: refused as malformed', () =>

@@ -1,4 +1,4 @@
-import type { CassioClient } from '@cassiopeia/client'
+import { CassioClient } from '@cassiopeia/client'
 import type { SimulatedCluster } from '@cassiopeia/server'
 import { connectClient, withCluster } from '../../node/support'
 
@@ -181,13 +181,19 @@ test('watch: its cluster is rebuilt with an earlier clock: new changes follow th
     const watch = client.watch()
     await watch.started
     await client.set('key', 'old')
-    await watch.next()
+    const { cursor } = (await watch.next()).value!
     cluster.kill(0)
     cluster.machine(0).disk.wipe()
     cluster.skewClock(0, -3_600_000)
     await cluster.restart(0)
-    expect((await watch.next()).value?.type).toBe('gap')
-    await client.set('key', 'new')
-    await client.set('last', 'last')
-    expect((await watch.next()).value).toMatchObject({ value: 'new' })
+    await expect(watch.next()).rejects.toMatchObject({ code: 'CASSIO_IDENTITY' })
+    const { contactPoints } = cluster
+    const restarted = new CassioClient({ contactPoints, ports: cluster.clientPorts('restarted') })
+    await restarted.connect()
+    const resumed = restarted.watch({ from: cursor })
+    expect((await resumed.next()).value?.type).toBe('gap')
+    await restarted.set('key', 'new')
+    await restarted.set('last', 'last')
+    expect((await resumed.next()).value).toMatchObject({ value: 'new' })
+    await restarted.disconnect()
   }))
