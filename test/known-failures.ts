@@ -82,7 +82,7 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
   {
     file: 'test/sim/slow-nodes/slow-nodes.test.ts',
     test: 'slow nodes: seeds: calls end in time',
-    seed: 5195,
+    seed: 690,
     symptom: /slow-node-felt: sdk at ONE: set: \d+ of/,
     cause:
       'The disks of four of five nodes stall, so all nodes report a lag, and the SDK avoids none ' +
@@ -104,7 +104,7 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
   {
     file: 'packages/tables/test/cql/drained-node.slow.test.ts',
     test: 'drain: clients of all protocols write: no request fails',
-    seed: 422312226,
+    seed: 14,
     symptom: /Array \[\s+\+ +"CQL: CqlConnectionError: [^"]*it has hung up",\s+\+ \]/,
     cause:
       'A stopping node closes a CQL connection after 20 ms of silence. A driver that ignores the ' +
