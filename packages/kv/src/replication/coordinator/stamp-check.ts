@@ -1,5 +1,4 @@
 import { cellKey } from '@cassiopeia/protocol'
-import type { ClusterView } from '../../cluster/topology/cluster-view'
 import type { Requester, WriteOperation } from './operation'
 import type { ReadCoordinator } from './read-coordinator'
 
@@ -44,19 +43,16 @@ export class LateReplicas {
   needCheck({ view, members, core, startedMs }: WriteOperation): boolean {
     if (!core.isLinearizable || members.length < 3) return false
     const isContended = startedMs - this.conflictMs < CONFLICT_MS
-    let worstMs = 0
+    // If most nodes lag, the cluster is overloaded. Checks would wait for them too, and add load.
+    const isOverloaded = view.own.peersLagMs >= LATE_MS
     for (let replica = 0; replica < members.length; replica += 1) {
       const member = members[replica]!
-      if (!core.counts(replica)) continue
-      if (!view.isLive(member)) return true
-      const lateMs = lateMsOf(view, member)
-      if (this.isLate(member, lateMs, isContended, startedMs)) worstMs = Math.max(worstMs, lateMs)
+      const peer = view.peers[member]
+      const lateMs = peer === undefined ? view.own.excessLagMs : peer.delayMs - peer.delay.usualMs
+      const isLate = this.isLate(member, lateMs, isContended, startedMs) && !isOverloaded
+      if ((isLate || !view.isLive(member)) && core.counts(replica)) return true
     }
-    if (worstMs === 0) return false
-    // If most replicas are about as late, the check would wait for them too.
-    const counted = members.filter((_, replica) => core.counts(replica))
-    const asLate = counted.filter((member) => lateMsOf(view, member) > worstMs / 2)
-    return 2 * asLate.length < counted.length
+    return false
   }
 
   private isLate(member: number, lateMs: number, isContended: boolean, nowMs: number): boolean {
@@ -68,11 +64,6 @@ export class LateReplicas {
     this.sinceMs.set(member, sinceMs)
     return nowMs - sinceMs >= LASTING_MS || (isContended && lateMs >= LATE_MS)
   }
-}
-
-function lateMsOf(view: ClusterView, member: number): number {
-  const peer = view.peers[member]
-  return peer === undefined ? view.own.excessLagMs : peer.delayMs - peer.delay.usualMs
 }
 
 /**
