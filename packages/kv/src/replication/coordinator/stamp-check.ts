@@ -43,13 +43,13 @@ export class LateReplicas {
   needCheck({ view, members, core, startedMs }: WriteOperation): boolean {
     if (!core.isLinearizable || members.length < 3) return false
     const isContended = startedMs - this.conflictMs < CONFLICT_MS
-    // If most nodes lag, the cluster is overloaded. Checks would wait for them too, and add load.
-    const isOverloaded = view.own.peersLagMs >= LATE_MS
+    // If most nodes lag, the cluster is overloaded. Checks add load, so only conflicts justify them.
+    const isSpared = !isContended && view.own.peersLagMs >= LATE_MS
     for (let replica = 0; replica < members.length; replica += 1) {
       const member = members[replica]!
       const peer = view.peers[member]
       const lateMs = peer === undefined ? view.own.excessLagMs : peer.delayMs - peer.delay.usualMs
-      const isLate = this.isLate(member, lateMs, isContended, startedMs) && !isOverloaded
+      const isLate = this.isLate(member, lateMs, isContended, startedMs) && !isSpared
       if ((isLate || !view.isLive(member)) && core.counts(replica)) return true
     }
     return false
