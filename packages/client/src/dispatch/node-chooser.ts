@@ -9,6 +9,8 @@ import { chooseNode, isFirstRate, isSlow } from './routing-policy'
 
 /** Writes prefer their key's first replica for this long after a node has reported contention. */
 const AFFINITY_MS = 5_000
+/** A client that writes steadily pings the nodes that it has not heard for this long. */
+const PING_MS = 250
 
 /** Chooses a call's node: by `routing-policy`, unless the call gains from a particular node. */
 export class NodeChooser {
@@ -16,6 +18,7 @@ export class NodeChooser {
   contendedAtMs = Number.NEGATIVE_INFINITY
   /** Rises with each choice, so that equally good nodes take turns. */
   private turn = 0
+  private pingedAtMs = Number.NEGATIVE_INFINITY
   private readonly routesToReplicas: boolean
   private readonly writesToLeaders: boolean
 
@@ -41,6 +44,7 @@ export class NodeChooser {
     const before = operation.follows?.newest
     if (before && !operation.lastNode && before.node.connection === before.connection)
       return before.node
+    if (nowMs - this.pingedAtMs >= PING_MS && operation.isWrite) this.pingUnused(nowMs)
     this.turn = (this.turn + 1) & 0xffff
     const { hash, keyspace } = operation
     const replicas = this.routesToReplicas ? this.routes.nodesFor(hash, keyspace) : []
@@ -56,6 +60,18 @@ export class NodeChooser {
   chooseSpare(operation: Operation, nowMs: number): PoolNode | undefined {
     const others = this.pool.near.filter((node) => node.hasSpareCapacity(nowMs))
     return chooseNode(others, [], operation, this.turn, nowMs)
+  }
+
+  /**
+   * A contended write ends as unknown if its node is silent. The pool's ping once a second would
+   * notice that too late for a node that the client happens not to use.
+   */
+  private pingUnused(nowMs: number): void {
+    const isSteady = nowMs - this.pingedAtMs < 2 * PING_MS
+    this.pingedAtMs = nowMs
+    for (const { connection } of isSteady ? this.pool.near : []) {
+      if (connection !== undefined && nowMs - connection.receivedMs >= PING_MS) connection.ping()
+    }
   }
 
   /**

@@ -31,13 +31,24 @@ const CONFLICT_MS = 2_000
  * replica must have been late for this long, unless it is `LATE_MS` late while writes conflict.
  */
 const LASTING_MS = 500
+/** While writes conflict, a replica stays late for this long, since a slow disk has quick moments. */
+const REMEMBERED_MS = 1_000
+
+/** What writes have seen of a member's delay. */
+interface Delay {
+  /** Since when it has been at least `CONTENDED_LATE_MS`, and at least `LATE_MS`. */
+  slowSinceMs: number
+  lateSinceMs: number
+  /** When it last was at least `LATE_MS`. */
+  lastLateMs: number
+}
 
 /** Decides which writes need the check. */
 export class LateReplicas {
   /** When a write last met a newer version. */
   conflictMs = Number.NEGATIVE_INFINITY
-  /** By member index: since when each write has found the member late. */
-  private readonly sinceMs = new Map<number, number>()
+  /** The members that are late, or have been lately, by their index. */
+  private readonly delays = new Map<number, Delay>()
 
   /** Whether a replica that could break a tie is unlikely to answer in time. */
   needCheck({ view, members, core, startedMs }: WriteOperation): boolean {
@@ -56,13 +67,23 @@ export class LateReplicas {
   }
 
   private isLate(member: number, lateMs: number, isContended: boolean, nowMs: number): boolean {
-    if (lateMs < (isContended ? CONTENDED_LATE_MS : LATE_MS)) {
-      if (this.sinceMs.size > 0) this.sinceMs.delete(member)
-      return false
+    if (lateMs < CONTENDED_LATE_MS && !this.delays.has(member)) return false
+    const known = this.delays.get(member) ?? {
+      slowSinceMs: nowMs,
+      lateSinceMs: nowMs,
+      lastLateMs: Number.NEGATIVE_INFINITY,
     }
-    const sinceMs = this.sinceMs.get(member) ?? nowMs - lateMs
-    this.sinceMs.set(member, sinceMs)
-    return nowMs - sinceMs >= LASTING_MS || (isContended && lateMs >= LATE_MS)
+    this.delays.set(member, known)
+    if (lateMs < CONTENDED_LATE_MS) known.slowSinceMs = nowMs
+    if (lateMs < LATE_MS) known.lateSinceMs = nowMs
+    else {
+      known.lateSinceMs = Math.min(known.lateSinceMs, nowMs - lateMs)
+      known.lastLateMs = nowMs
+    }
+    const wasLate = nowMs - known.lastLateMs < REMEMBERED_MS
+    if (lateMs < CONTENDED_LATE_MS && !wasLate) this.delays.delete(member)
+    if (!isContended) return nowMs - known.lateSinceMs >= LASTING_MS
+    return wasLate || nowMs - known.slowSinceMs >= LASTING_MS
   }
 }
 
