@@ -4,6 +4,11 @@ import { excessLagMs, LAG_MS_MAX, lowerMedian } from '@cassiopeia/protocol'
 const CALL_SHARE = 1 / 8
 /** If a node has had a call within this time, its calls say more than a ping. */
 const IN_USE_MS = 10
+/**
+ * A call or ping that is this much slower than usual counts in full at once. A write through such a
+ * node may outlast its attempt, and then ends as unknown if others write its key.
+ */
+const JUMP_MS = 200
 
 /** What a client knows about the speed of one node, in milliseconds. 0 means unknown. */
 export class NodeDelay {
@@ -15,10 +20,12 @@ export class NodeDelay {
   /** The lag that the node has reported (see `lag.ts`), and the part that others do not share. */
   lagMs = 0
   excessLagMs = 0
+  /** By how much the last ping was slower than that of the quickest node, if above `JUMP_MS`. */
+  excessPingMs = 0
 
   /** How long a call would probably take. */
   get ms(): number {
-    return this.callMs + this.excessLagMs
+    return this.callMs + this.excessLagMs + this.excessPingMs
   }
 }
 
@@ -43,15 +50,17 @@ export class NodeDelays {
     if (nowMs === delay.calledMs) return
     delay.calledMs = nowMs
     const ms = Math.min(nowMs - sentMs, LAG_MS_MAX)
-    delay.callMs += (ms - delay.callMs) * (delay.callMs === 0 ? 1 : CALL_SHARE)
+    delay.callMs +=
+      (ms - delay.callMs) * (delay.callMs === 0 || ms > delay.callMs + JUMP_MS ? 1 : CALL_SHARE)
     this.usualMs += (ms - this.usualMs) * (this.usualMs === 0 ? 1 : CALL_SHARE)
   }
 
   /** @param nodes The nodes that the client chooses from. */
   onPong(delay: NodeDelay, tookMs: number, nowMs: number, nodes: Nodes): void {
     delay.pingMs = Math.min(tookMs, LAG_MS_MAX)
-    if (Math.abs(nowMs - delay.calledMs) < IN_USE_MS) return
     const bestMs = nodes.reduce((ms, each) => Math.min(ms, each.delay.pingMs || ms), delay.pingMs)
+    delay.excessPingMs = delay.pingMs - bestMs > JUMP_MS ? delay.pingMs - bestMs : 0
+    if (Math.abs(nowMs - delay.calledMs) < IN_USE_MS) return
     const ms = (this.usualMs || bestMs) + delay.pingMs - bestMs
     delay.callMs = Math.max(ms, (delay.callMs + ms) / 2)
   }
