@@ -73,7 +73,7 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
   {
     file: 'test/sim/overload/overload.test.ts',
     test: 'overload: HTTP at 10 times the maximum: 80 % of it is done, the rest refused, and it ends',
-    seed: 501446382,
+    seed: 5042,
     symptom: /Expected: > 0\.8\s+Received: +0\.7[5-9]/,
     cause:
       'No request ends in the first half second, in which 900 connections begin to send. That is ' +
