@@ -63,6 +63,12 @@ export function hybridSince({ ceilingMs, travelMs = TRAVEL_MS.near }: HybridRead
   return Math.floor(ceilingMs - travelMs)
 }
 
+/** Like `hybridSince`, but for the present, provided that the node's clock has run on. */
+export function hybridAtLeast(reading: HybridReading, nowMs: number): number {
+  const hasRun = reading.ceilingMs > 0 && reading.isOutdated !== true
+  return hybridSince(reading) + (hasRun ? Math.floor((nowMs - reading.atMs) / CLOCK_RATE_MAX) : 0)
+}
+
 function ceilingAt({ ceilingMs, atMs }: HybridReading, nowMs: number): number {
   return ceilingMs + (nowMs - atMs) * CLOCK_RATE_MAX
 }

@@ -9,7 +9,7 @@ import {
   stampMs,
   stampTextMs,
 } from '@cassiopeia/protocol'
-import { hybridSince, raiseStamp } from '../connection/stamp-floor'
+import { hybridAtLeast, hybridSince, raiseStamp } from '../connection/stamp-floor'
 import { Receipt } from './answers'
 import type { Attempt, Operation } from './operation'
 import { nameOperation, namePredecessor } from './operation-name'
@@ -72,7 +72,7 @@ export class AttemptMarks {
         this.markRetry(operation, bytes, Math.max(keyFloorMs, this.pool.stampFloor(nowMs)))
         return
       }
-      const sinceMs = doubtsClocks ? 0 : hybridSince(connection.hybrid)
+      const sinceMs = doubtsClocks ? 0 : hybridAtLeast(connection.hybrid, nowMs)
       const floorMs = Math.max(keyFloorMs, datacenters?.stampFloor(nowMs) ?? 0, sinceMs - 1)
       if (ownMs > floorMs) raiseStamp(bytes, ownMs, ownCounter)
       else raiseStamp(bytes, floorMs)

@@ -28,6 +28,23 @@ it('client: first reads or large writes of keys without a quorum: the other keys
   await cluster.close()
 })
 
+it('client: calls wait for their window, and share a signal: an abort ends each once', async () => {
+  const cluster = await startCluster({ simulated: true, seed: chooseSeed(), nodes: 1 })
+  const { contactPoints } = cluster
+  const ports = cluster.clientPorts()
+  const client = new CassioClient({ contactPoints, ports, inFlightBytesMax: 65_536 })
+  await cluster.run(client.connect())
+  const aborter = new AbortController()
+  const { signal } = aborter
+  const writes = ['a', 'b', 'c'].map((key) =>
+    client.set(key, Buffer.alloc(60_000), { signal }).catch(({ code }) => code),
+  )
+  aborter.abort()
+  expect(await cluster.run(Promise.all(writes))).toEqual(new Array(3).fill('CASSIO_ABORTED'))
+  await cluster.run(client.disconnect())
+  await cluster.close()
+})
+
 it('client: a write at ALL lacks a replica: later calls that need fewer are served', async () => {
   const node = { partitionBits: 10, antiEntropy: false }
   const cluster = await startCluster({ simulated: true, seed: chooseSeed(), node })
