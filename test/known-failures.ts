@@ -102,6 +102,18 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
       'and the key goes back to its distant first replica: a quarter of its calls exceed 20 ms.',
   },
   {
+    file: 'test/sim/slow-nodes/queues.test.ts',
+    test: 'queues: seeds: no call fails because of an earlier one',
+    seed: 197,
+    isStaged: true,
+    symptom:
+      /Array \[(\s+\+ +"[^"]*paused[^"]*touch at \w+: CASSIO_TIMEOUT the key has changed[^"]*",)+\s+\+ \]/,
+    cause:
+      'A repeated touch says only roughly when it began, and has no name. If its first attempt ' +
+      "went to a paused node just after the client's own write of the key, the repeat cannot tell " +
+      'which came first. A cure makes `touch` an atomic command, which needs a feature level.',
+  },
+  {
     file: 'packages/tables/test/cql/drained-node.slow.test.ts',
     test: 'drain: clients of all protocols write: no request fails',
     seed: 14,
