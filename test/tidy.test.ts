@@ -83,7 +83,8 @@ const FOLDERS: Readonly<Record<string, readonly string[]>> = {
       'health',
     ]),
     ...under('replication', [
-      ...['whole', 'replica', 'hints', 'whole/tails', 'repair', 'headers'],
+      ...['statement-copies', 'replica', 'hints', 'statement-copies/tails', 'repair'],
+      'large-collections',
       ...within('paxos', ['operations', 'common', 'steps', 'proposer', 'home', 'acceptor']),
       ...[
         'transactions',

@@ -82,7 +82,7 @@ export type { KeyspaceLoader } from './services/keyspaces/keyspace-loader'
 
 // Large collections, whose elements are cells of their own.
 
-export type { ElementSession } from './replication/headers/element-session'
+export type { ElementSession } from './replication/large-collections/element-session'
 export type { CopyOrder } from './services/collections/copy-collection'
 export { GenerationService } from './services/collections/generation-service'
 export type { StagingCaller } from './services/collections/staging'
@@ -139,7 +139,6 @@ export { feedName, parseWatchParams, SESSION_MS, type Watches } from './replicat
 
 export type { RepairService } from './replication/repair/repair-service'
 export type { RepairState } from './replication/repair/repair-state'
-export { isLeftover, type ReservedKeys } from './replication/replica/compat/reserved-keys'
 export type { LocalReplica, Postings } from './replication/replica/local-replica'
 export {
   encodeEnds,
@@ -164,7 +163,8 @@ export {
   SLICE_BYTES_MAX,
   SLICE_KEYS_MAX,
 } from './replication/replica/slice-format'
-export { momentOf } from './replication/whole/whole-rule'
+export { isLeftover, type ReservedKeys } from './replication/replica/stored/reserved-keys'
+export { momentOf } from './replication/statement-copies/whole-rule'
 
 // Logins and permissions.
 

@@ -1,4 +1,4 @@
-import { ElementSession } from '../../kv/src/replication/headers/element-session'
+import { ElementSession } from '../../kv/src/replication/large-collections/element-session'
 import { withCluster } from '../../kv/test/node/support'
 import { KnownReplies } from '../src/known-replies'
 import { expectAnswers, RespClient } from './resp-client'

@@ -1,11 +1,11 @@
 import { ChangeList, Generation, Header, HeaderValue } from '@cassiopeia/collections'
 import { ConsistencyLevel, NO_STAMP } from '@cassiopeia/protocol'
-import { ElementReader } from '../../../packages/kv/src/replication/headers/element-reader'
-import { ElementSession } from '../../../packages/kv/src/replication/headers/element-session'
-import { ElementWriter } from '../../../packages/kv/src/replication/headers/element-writer'
-import { GenerationMemory } from '../../../packages/kv/src/replication/headers/generation-memory'
-import { Headers } from '../../../packages/kv/src/replication/headers/headers'
-import { KnownElements } from '../../../packages/kv/src/replication/headers/known-elements'
+import { ElementReader } from '../../../packages/kv/src/replication/large-collections/element-reader'
+import { ElementSession } from '../../../packages/kv/src/replication/large-collections/element-session'
+import { ElementWriter } from '../../../packages/kv/src/replication/large-collections/element-writer'
+import { GenerationMemory } from '../../../packages/kv/src/replication/large-collections/generation-memory'
+import { Headers } from '../../../packages/kv/src/replication/large-collections/headers'
+import { KnownElements } from '../../../packages/kv/src/replication/large-collections/known-elements'
 import { SoleReplica } from '../../../packages/kv/src/replication/paxos/proposer/sole-replica'
 import { TransactionKeys } from '../../../packages/kv/src/services/keys/transaction-keys'
 import { type PlantedBug, replace } from './planted-bug'
@@ -21,7 +21,7 @@ function bySeeds(name: string, seedsMax: number, plant: () => () => void): Plant
 
 /** A schedule finds a bug sooner than seeds do. */
 function byTests(name: string, plant: () => () => void): PlantedBug {
-  const suites = ['packages/kv/test/replication/headers/schedules']
+  const suites = ['packages/kv/test/replication/large-collections/schedules']
   return { rig: 'tests', name, suites, plant }
 }
 
@@ -41,7 +41,7 @@ function around(
   )
 }
 
-/** Bugs in the rules of `replication/headers/headers.ts`. */
+/** Bugs in the rules of `replication/large-collections/headers.ts`. */
 export const COLLECTION_BUGS: readonly PlantedBug[] = [
   byTests('elements are written before their header is decided', () =>
     around(ElementSession, 'open', (session, open, key, header) => {

@@ -1,4 +1,4 @@
-import { ElementSession } from '../../../packages/kv/src/replication/headers/element-session'
+import { ElementSession } from '../../../packages/kv/src/replication/large-collections/element-session'
 import { OutsideReplicas } from '../../../packages/kv/src/replication/paxos/home/outside-replicas'
 import { ContendedLockQueue } from '../../../packages/kv/src/replication/paxos/proposer/contended-lock-queue'
 import { SerialService } from '../../../packages/kv/src/replication/paxos/serial-service'

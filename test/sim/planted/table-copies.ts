@@ -5,7 +5,7 @@ import { HintWriter } from '../../../packages/kv/src/replication/hints/hint-writ
 import { StagedTail } from '../../../packages/kv/src/replication/repair/staged-tail'
 import { TailStreams } from '../../../packages/kv/src/replication/repair/tail-streams'
 import { LocalReplica } from '../../../packages/kv/src/replication/replica/local-replica'
-import { TailReader } from '../../../packages/kv/src/replication/whole/tails/tail-reader'
+import { TailReader } from '../../../packages/kv/src/replication/statement-copies/tails/tail-reader'
 import { Scanner } from '../../../packages/storage/src/engine/scan/scanner'
 import { CellWriter } from '../../../packages/tables/src/rows/cell-writer'
 import { FilteredSlices } from '../../../packages/tables/src/rows/filtered-slices'

@@ -1,4 +1,4 @@
-/** Hints, read repair, repair and moves keep batches whole: `whole/whole-rule.ts`. */
+/** Hints, read repair, repair and moves keep batches whole: `statement-copies/whole-rule.ts`. */
 
 import { CqlLevel } from '@cassiopeia/cql'
 import { cellKey, ReplicaOutcome } from '@cassiopeia/protocol'
@@ -9,10 +9,13 @@ import { SliceCore } from '../../../kv/src/replication/coordinator/slice-core'
 import { LocalRepairPeer } from '../../../kv/src/replication/repair/local-repair-peer'
 import { StagedTail } from '../../../kv/src/replication/repair/staged-tail'
 import { LocalReplica } from '../../../kv/src/replication/replica/local-replica'
+import { TailReader } from '../../../kv/src/replication/statement-copies/tails/tail-reader'
+import { TailSource } from '../../../kv/src/replication/statement-copies/tails/tail-source'
+import {
+  isStatementCell,
+  SMALL_TAIL_BYTES,
+} from '../../../kv/src/replication/statement-copies/whole-rule'
 import { Refill } from '../../../kv/src/replication/streaming/refill'
-import { TailReader } from '../../../kv/src/replication/whole/tails/tail-reader'
-import { TailSource } from '../../../kv/src/replication/whole/tails/tail-source'
-import { isStatementCell, SMALL_TAIL_BYTES } from '../../../kv/src/replication/whole/whole-rule'
 import { Ingestion } from '../../../storage/src/engine/ingestion'
 import { StoreEngine } from '../../../storage/src/engine/store-engine'
 import { KEYSPACE, type TableOptions, type TableWorld, withTables } from './cluster'

@@ -8,7 +8,7 @@ import {
 } from '@cassiopeia/protocol'
 import { compareCellKeys } from '@cassiopeia/storage'
 import type { Slice, SliceAnswer, SlicePage, SliceRange } from '../replica/slice'
-import { isStatementCell } from '../whole/whole-rule'
+import { isStatementCell } from '../statement-copies/whole-rule'
 
 export interface MergedSlice {
   readonly answer: SliceAnswer

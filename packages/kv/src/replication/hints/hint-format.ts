@@ -7,7 +7,7 @@ import {
   VALUE_BYTES_MAX,
 } from '@cassiopeia/protocol'
 import type { BatchFraming } from '@cassiopeia/storage'
-import { isStatementCell } from '../whole/whole-rule'
+import { isStatementCell } from '../statement-copies/whole-rule'
 
 /**
  * The bytes of a hint file: one file header, then batches. Each batch has a header and its hints.

@@ -12,7 +12,7 @@ import {
 import type { CellStore, WriteSink } from '@cassiopeia/storage'
 import type { Stamper } from '../../base/clock/stamper'
 import type { LocalReplica } from '../replica/local-replica'
-import { isStatementCell } from '../whole/whole-rule'
+import { isStatementCell } from '../statement-copies/whole-rule'
 import { belongsTo } from './belongs-to'
 
 export interface BulkWritesParts {

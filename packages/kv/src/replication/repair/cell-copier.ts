@@ -16,7 +16,7 @@ import {
 import { isDeadIn } from '@cassiopeia/storage'
 import { cellsByKey } from '../replica/read-cell'
 import { SourceFailure } from '../replica/streams'
-import { isStatementCell, statementEntries } from '../whole/whole-rule'
+import { isStatementCell, statementEntries } from '../statement-copies/whole-rule'
 import { restoreStatements } from './lost-statements'
 import type { Participant } from './repair-calls'
 import type { RepairContext, Work } from './repair-context'

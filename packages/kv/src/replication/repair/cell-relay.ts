@@ -21,7 +21,7 @@ import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { hides } from '../replica/hides'
 import type { LocalReplica } from '../replica/local-replica'
 import { encodeEnds, PAGE_BYTES_MAX, parsePageParams, readPage } from '../replica/page-reader'
-import { isStatementCell, statementEntries } from '../whole/whole-rule'
+import { isStatementCell, statementEntries } from '../statement-copies/whole-rule'
 import {
   type Decide,
   decidedCells,

@@ -1,7 +1,7 @@
 import { cellKey, type RepairFetch, totalLength } from '@cassiopeia/protocol'
 import { uncovered } from '../replica/read-cell'
 import { SourceFailure, type Streams } from '../replica/streams'
-import { isStatementCell, statementEntries } from '../whole/whole-rule'
+import { isStatementCell, statementEntries } from '../statement-copies/whole-rule'
 import type { Participant } from './repair-calls'
 
 /** Larger CQL partitions are streamed, because the link may be a slow one between datacenters. */

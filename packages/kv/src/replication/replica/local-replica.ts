@@ -19,7 +19,6 @@ import {
 import type { CellStore, WriteSink } from '@cassiopeia/storage'
 import type { Counters } from '../../base/common/counters'
 import { AtomicShare } from './atomic-share'
-import type { ReservedKeys } from './compat/reserved-keys'
 import { LateRefusal } from './outcomes'
 import { copyOfStamp, defers, keepsOut, type OpenPromise, Promises } from './promises'
 import type { PurgeRecord } from './purge-record'
@@ -27,6 +26,7 @@ import { RecentCells, type ReplicaSink } from './recent-cells'
 import { CutoffVerdict, type RepairCutoffs } from './repair-cutoffs'
 import { RetiredTables } from './retired-tables'
 import type { ReadFiltered } from './slice-reader'
+import type { ReservedKeys } from './stored/reserved-keys'
 
 /** Observes writes for the watches in `watch/`. */
 export interface WriteObserver {

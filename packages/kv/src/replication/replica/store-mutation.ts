@@ -15,7 +15,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { CellStore, WriteSink } from '@cassiopeia/storage'
 import type { Stamper } from '../../base/clock/stamper'
-import { isStatementCell } from '../whole/whole-rule'
+import { isStatementCell } from '../statement-copies/whole-rule'
 import type { LocalReplica, PlacedCell } from './local-replica'
 import { readRefusal, writeRefusal } from './outcomes'
 import { covers, readCell } from './read-cell'

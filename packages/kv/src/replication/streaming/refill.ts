@@ -5,7 +5,7 @@ import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { type LostStatements, restoreStatements } from '../repair/lost-statements'
 import type { RepairPeer } from '../repair/repair-calls'
 import { cellsByKey, covers } from '../replica/read-cell'
-import { isStatementCell } from '../whole/whole-rule'
+import { isStatementCell } from '../statement-copies/whole-rule'
 import type { DamageSurvey } from './damage-survey'
 import type { MoverPorts } from './mover-ports'
 

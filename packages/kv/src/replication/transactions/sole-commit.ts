@@ -8,7 +8,7 @@ import {
   STAMP_BYTES,
   type StoredValue,
 } from '@cassiopeia/protocol'
-import type { ElementSession } from '../headers/element-session'
+import type { ElementSession } from '../large-collections/element-session'
 import { advance, keyStateOf, type Task } from '../paxos/operations/advance'
 import { forgottenBy } from '../paxos/proposer/round'
 import { mayFollow, type OwnCell } from '../paxos/proposer/sole-replica'

@@ -9,7 +9,7 @@ import {
   type StoredValue,
   VALUE_BYTES_MAX,
 } from '@cassiopeia/protocol'
-import type { ElementSession } from '../headers/element-session'
+import type { ElementSession } from '../large-collections/element-session'
 import type { KeyState } from '../paxos/operations/advance'
 
 export type FoundKey = Pick<KeyState, 'value' | 'changed'>

@@ -43,7 +43,7 @@ import type { LoopTime } from '../../base/transport/loop-time'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { seatsAmong } from '../../cluster/topology/row-levels'
 import { acceptorsOf } from '../paxos/home/home-replicas'
-import { isStatementCell } from '../whole/whole-rule'
+import { isStatementCell } from '../statement-copies/whole-rule'
 import type { ExpiryWatch } from './expiry-watch'
 import { rowOfKey } from './feed-scope'
 import {

@@ -1,6 +1,6 @@
 import { Header } from '@cassiopeia/collections'
 import { ConsistencyLevel, HEADER_KIND, HeaderField } from '@cassiopeia/protocol'
-import type { Headers } from '../../replication/headers/headers'
+import type { Headers } from '../../replication/large-collections/headers'
 import type { KeyOperation } from '../keys/key-operation'
 import type { KeyService } from '../keys/key-service'
 

@@ -1,6 +1,6 @@
 import { CassioError, type ConsistencyCode, ConsistencyLevel } from '@cassiopeia/protocol'
-import type { ElementSession } from '../../replication/headers/element-session'
-import type { Headers } from '../../replication/headers/headers'
+import type { ElementSession } from '../../replication/large-collections/element-session'
+import type { Headers } from '../../replication/large-collections/headers'
 
 /** The result of a read whose collection has changed while its elements were read. */
 export const OUTDATED: unique symbol = Symbol('outdated')

@@ -1,6 +1,6 @@
 import type { Collection, Header } from '@cassiopeia/collections'
 import { HEADER_KIND, type StoredValue } from '@cassiopeia/protocol'
-import type { ElementSession } from '../../replication/headers/element-session'
+import type { ElementSession } from '../../replication/large-collections/element-session'
 import type { KeyState } from '../../replication/paxos/operations/advance'
 
 type FoundState = Pick<KeyState, 'value' | 'changed'>

@@ -11,7 +11,7 @@ import {
   ValueKind,
 } from '@cassiopeia/protocol'
 import type { KeyspaceRules } from '../../replication/coordinator/keyspace-rules'
-import type { ElementSession } from '../../replication/headers/element-session'
+import type { ElementSession } from '../../replication/large-collections/element-session'
 import { JOURNAL_CELL_BYTES_MAX } from '../../replication/watch/change-journal'
 import type { FoundValue } from './key-operation'
 

@@ -16,7 +16,7 @@ import { ROOT_PARTS_MAX } from '../../../../collections/src/large/list-tree'
 import {
   MemoryCollections,
   type MemoryCollectionsOptions,
-} from '../../../../kv/test/replication/headers/memory-collections'
+} from '../../../../kv/test/replication/large-collections/memory-collections'
 import type { Caller } from '../../../src/command'
 import { COMMANDS } from '../../../src/commands'
 import { parsePopRequest } from '../../../src/commands/blocking/pop-operations'

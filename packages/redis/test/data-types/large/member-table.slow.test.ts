@@ -8,7 +8,7 @@ import { positionOf } from '../../../../collections/src/scan-items'
 import {
   MemoryCollections,
   type MemoryCollectionsOptions,
-} from '../../../../kv/test/replication/headers/memory-collections'
+} from '../../../../kv/test/replication/large-collections/memory-collections'
 import { COMMANDS } from '../../../src/commands'
 import { operationOf } from '../../../src/multi-key-command'
 

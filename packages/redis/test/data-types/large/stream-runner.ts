@@ -6,7 +6,7 @@ import type { TransactionKeys } from '../../../../kv/src/services/keys/transacti
 import {
   MemoryCollections,
   type MemoryCollectionsOptions,
-} from '../../../../kv/test/replication/headers/memory-collections'
+} from '../../../../kv/test/replication/large-collections/memory-collections'
 import { STREAM_GROUP_COMMANDS } from '../../../src/commands/streams/stream-groups'
 import { STREAM_INFO_COMMANDS } from '../../../src/commands/streams/stream-info'
 import { STREAM_READ_COMMANDS } from '../../../src/commands/streams/stream-reads'

@@ -23,7 +23,7 @@ export interface LeftoverWatchParts extends RenameParts {
 
 /**
  * Handles the leftovers in this node's store: keys that an old release stored under a prefix that
- * is now reserved. No request can read them (`replica/compat/reserved-keys.ts`). This class reports
+ * is now reserved. No request can read them (`replica/stored/reserved-keys.ts`). This class reports
  * them as a problem, refuses a feature level that would rule out going back to that release, and
  * renames them if the operator has asked for that.
  *

@@ -27,7 +27,7 @@ import {
   stampTextMs,
   unpack,
 } from '@cassiopeia/protocol'
-import type { ElementSession } from '../../headers/element-session'
+import type { ElementSession } from '../../large-collections/element-session'
 import { isLater } from '../../replica/promises'
 import { isInDoubt, leavesSame, mayEndWithPlain, overwrittenStamp, plainResult } from './retries'
 

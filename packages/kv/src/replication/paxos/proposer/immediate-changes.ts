@@ -9,7 +9,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { WriteSink } from '@cassiopeia/storage'
 import type { Stamper } from '../../../base/clock/stamper'
-import type { Headers } from '../../headers/headers'
+import type { Headers } from '../../large-collections/headers'
 import type { PlacedCell } from '../../replica/local-replica'
 import type { Task } from '../operations/advance'
 import { late } from './round-work'

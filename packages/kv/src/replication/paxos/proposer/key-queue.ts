@@ -6,7 +6,7 @@ import {
   type StampText,
 } from '@cassiopeia/protocol'
 import type { Span } from '../../../base/telemetry/tracing'
-import type { ElementSession } from '../../headers/element-session'
+import type { ElementSession } from '../../large-collections/element-session'
 import type { Task } from '../operations/advance'
 
 /** An atomic operation that waits for its Paxos round or for its result. */

@@ -18,7 +18,7 @@ import {
   versionOf,
   writeStamp,
 } from '@cassiopeia/protocol'
-import type { ElementSession } from '../../headers/element-session'
+import type { ElementSession } from '../../large-collections/element-session'
 import { copyOfStamp, isLater } from '../../replica/promises'
 import { newestWeakWrite } from '../../replica/weak-writes'
 import type { Advance, History } from '../operations/advance'

@@ -1,5 +1,5 @@
 import { type CassioError, invariant, keyHash, NEVER } from '@cassiopeia/protocol'
-import type { Headers } from '../../headers/headers'
+import type { Headers } from '../../large-collections/headers'
 import type { PlacedCell } from '../../replica/local-replica'
 import { type Advance, type AdvanceInput, advance, type Task } from '../operations/advance'
 import { forgottenBy, type RoundPorts, type RoundResult, type RoundWork, refusedBy } from './round'

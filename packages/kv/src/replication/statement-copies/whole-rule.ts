@@ -27,7 +27,7 @@ import { entryOf, type ScanRange } from '@cassiopeia/storage'
  *   the same millisecond (`momentOf`), and a cell is never replaced by an older one. Read repair
  *   and anti-entropy copy a tail that includes the oldest missing cell.
  *
- * A small set travels in one message (`whole/tails/tail-reader.ts`), and a large set in a stream
+ * A small set travels in one message (`tails/tail-reader.ts`), and a large set in a stream
  * (`repair/tail-streams.ts`).
  *
  * A tail needs no proven cells, because all replicas have them. It needs no tombstones either: only

@@ -39,7 +39,7 @@ export interface StatementRepair {
 
 /**
  * Read repair for the cells of CQL statements. A slice may have seen only a part of a statement, so
- * its cells cannot simply be written back (`whole/whole-rule.ts`):
+ * its cells cannot simply be written back (`statement-copies/whole-rule.ts`):
  *
  * 1. Ask whether the replica has the cells by now. Most differences are writes in flight. So reads
  *    of a busy CQL partition usually end here, however wide it is.

@@ -29,7 +29,7 @@ export interface TailReaderParts {
   readonly monotonicMs: () => number
 }
 
-/** Reads the tails of CQL partitions from this node's store: see `whole/whole-rule.ts`. */
+/** Reads the tails of CQL partitions from this node's store: see `../whole-rule.ts`. */
 export class TailReader {
   /** Until when each CQL partition is not searched, by its prefix. */
   private readonly oversized = new BoundedMap<number>({ entriesMax: OVERSIZED_PARTITIONS_MAX })

@@ -18,11 +18,14 @@ import {
   VALUE_BYTES_DEFAULT,
 } from '@cassiopeia/protocol'
 import { KeyspaceRules } from '../../../src/replication/coordinator/keyspace-rules'
-import type { SessionHost } from '../../../src/replication/headers/element-session'
-import { ElementSession } from '../../../src/replication/headers/element-session'
-import { LONG_SCANS_MAX, SHORT_SCAN_ELEMENTS } from '../../../src/replication/headers/long-scans'
-import { LISTED_BYTES_MAX } from '../../../src/replication/headers/open-collection'
-import type { OwnCells } from '../../../src/replication/headers/own-cells'
+import type { SessionHost } from '../../../src/replication/large-collections/element-session'
+import { ElementSession } from '../../../src/replication/large-collections/element-session'
+import {
+  LONG_SCANS_MAX,
+  SHORT_SCAN_ELEMENTS,
+} from '../../../src/replication/large-collections/long-scans'
+import { LISTED_BYTES_MAX } from '../../../src/replication/large-collections/open-collection'
+import type { OwnCells } from '../../../src/replication/large-collections/own-cells'
 import type { SliceRange } from '../../../src/replication/replica/slice'
 import { TransactionView } from '../../../src/replication/transactions/transaction-view'
 import type { KeyOperation } from '../../../src/services/keys/key-operation'
