@@ -1,4 +1,4 @@
-import { MembersService } from '../../../packages/kv/src/cluster/members/members-service'
+import { MapEditor } from '../../../packages/kv/src/cluster/members/map-editor'
 import { KeyspaceRules } from '../../../packages/kv/src/replication/coordinator/keyspace-rules'
 import { BlockKeeper } from '../../../packages/kv/src/services/keyspaces/block-keeper'
 import { Permissions } from '../../../packages/protocol/src'
@@ -23,10 +23,10 @@ export const KEYSPACE_BUGS: readonly PlantedBug[] = [
     tests: 'late first attempt',
     plant: () =>
       replace(
-        MembersService,
+        MapEditor,
         'editKeyspaces',
         (original) =>
-          function (this: MembersService, call: object, deadlineMs: number) {
+          function (this: MapEditor, call: object, deadlineMs: number) {
             return original.call(this, { ...call, isRepeat: false }, deadlineMs)
           },
       ),

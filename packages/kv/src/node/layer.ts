@@ -17,6 +17,7 @@ import type { PeerLink } from '../base/transport/peer-link'
 import type { Login } from '../cluster/access/login'
 import type { MemberLoads } from '../cluster/gossip/member-loads'
 import type { HealthSource } from '../cluster/health/readiness'
+import type { MapEditor } from '../cluster/members/map-editor'
 import type { MembersService } from '../cluster/members/members-service'
 import type { ClusterView } from '../cluster/topology/cluster-view'
 import type { Membership } from '../cluster/topology/membership'
@@ -89,7 +90,7 @@ export interface Provided {
   readonly cql: (connection: Connection, refusal: CassioError | undefined) => InboundConnection
   readonly http: AcceptorOwner['adoptHttp']
   readonly changeCollection: CollectionChanger
-  readonly decideSchema: MembersService['decideSchema']
+  readonly decideSchema: MapEditor['decideSchema']
   readonly tableTtls: TtlConfirmationParts['tables']
   readonly findChunk: ChunkFinder
   /** Refuses to raise the feature level while keys of an earlier release are in the way. */

@@ -444,7 +444,7 @@ function connectProtocols(
       loads: below.loads,
     }),
   )
-  members.decideSchema = layers.provided.decideSchema
+  members.editor.decideSchema = layers.provided.decideSchema
   const accessCalls = new AccessCalls({
     access,
     membership,

@@ -209,7 +209,7 @@ test('access: a restarted leader calls an edit stale: so does the next leader', 
     const leader = leaderOf(cluster)
     const { members } = insideOf(cluster.node(leader)) as Internal
     // This is what a restart does to the leader's memory. The other nodes keep theirs.
-    members.edits = new EditMemory()
+    members.editor.memory = new EditMemory()
     const edit = { do: 'change-user', name: 'ann', rules: [grant('write')], editId, sinceEpoch }
     const attempt = (isRepeat: boolean) => {
       const node = cluster.node((leader + 1) % 3) as Internal
@@ -248,7 +248,7 @@ deepTest('access: an edit is stale, and its first node is silent: each node is a
     for (let n = 0; n <= EDITS_KEPT; n += 1) await world.edit({ do: 'remove-users', names: ['x'] })
     const leader = leaderOf(cluster)
     const { members } = insideOf(cluster.node(leader)) as Internal
-    members.edits = new EditMemory()
+    members.editor.memory = new EditMemory()
     const silent = (leader + 1) % 3
     const prototype = Dispatcher.prototype as Internal
     const { send } = prototype
