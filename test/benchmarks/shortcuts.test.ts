@@ -15,7 +15,7 @@ interface Result {
 }
 
 const { verdictOf } = require('../../bench/requests/shortcuts/verdict') as {
-  verdictOf(result: Pick<Result, 'shortcut' | 'cpuGain' | 'bytesGain'>): string
+  verdictOf(result: Pick<Result, 'cpuGain' | 'bytesGain'>): string
 }
 const { markdownOf } = require('../../bench/requests/shortcuts/report') as {
   markdownOf(results: readonly Result[]): string
@@ -45,12 +45,10 @@ test('benchmarks: shortcuts: each has a workload, a row in the manual, and a sav
 })
 
 test.each([
-  ['paxos.leaders', 1.25, 'keep'],
-  ['paxos.leaders', 1.24, 'remove'],
-  ['redis.gathered-reads', 1.01, 'keep for plain requests'],
-  ['redis.gathered-reads', 1, 'remove'],
-])('benchmarks: shortcuts: %s with a saving of %d: %s', (shortcut, median, verdict) => {
-  expect(verdictOf({ shortcut, cpuGain: { median } })).toBe(verdict)
+  [1.25, 'keep'],
+  [1.24, 'remove'],
+])('benchmarks: shortcuts: a saving of %d in processor time: %s', (median, verdict) => {
+  expect(verdictOf({ cpuGain: { median } })).toBe(verdict)
 })
 
 test.each([
@@ -58,13 +56,13 @@ test.each([
   [1.24, 'remove'],
 ])('benchmarks: shortcuts: a saving of %d in bytes alone: %s', (median, verdict) => {
   const gains = { cpuGain: { median: 1 }, bytesGain: { median } }
-  expect(verdictOf({ shortcut: 'paxos.leaders', ...gains })).toBe(verdict)
+  expect(verdictOf(gains)).toBe(verdict)
 })
 
 deepTest(
   'benchmarks: shortcuts, small: work is done with a shortcut and without it',
   () => {
-    const only = ['coordinator.single-replica', 'transactions.sole-commit']
+    const only = ['coordinator.read-at-hand', 'transactions.sole-commit']
     const args = ['bench/requests/shortcuts/main.js', '--small', '--json', '--only', only.join()]
     const { results } = node(...args) as { results: Result[] }
     expect(results.map(({ shortcut }) => shortcut)).toEqual(only)

@@ -223,7 +223,6 @@ const moving = (factor) => ({
 })
 
 const WORKLOADS = {
-  'coordinator.single-replica': pipelined('SET', 100, 16),
   'coordinator.read-at-hand': pipelined('GET', 100, 16),
   'coordinator.votes': bySdk(
     'get of 64 KiB',
@@ -326,7 +325,6 @@ const WORKLOADS = {
     },
     (client) => client.get('list', { valueEncoding: 'stored' }),
   ),
-  'redis.gathered-reads': pipelined('GET', 100, 64),
   'redis.known-replies': byRedis(
     'LRANGE of the first 100 of 2,000 elements',
     {

@@ -56,37 +56,15 @@ export class KeyRequests {
   ) {}
 
   get(level: ConsistencyCode, source: Buffer, from: number, to: number): BeginResult {
-    const { gathered, node } = this.gateway
-    const { reads } = node.coordinator
-    if (sizeFault(to - from) !== undefined) {
-      this.readGathered(level)
-      return BeginResult.no
-    }
+    if (sizeFault(to - from) !== undefined) return BeginResult.no
     const hash = keyHash(source, from, to)
-    if (!this.order.admits(hash, gathered.count)) return BeginResult.later
+    if (!this.order.admits(hash)) return BeginResult.later
+    const { node, deadlineMs } = this.gateway
     const partition = partitionOfKeyAt(source, from, to, hash, node.formedView!.table.partitionBits)
-    if (!reads.isLocalRead(partition, level)) {
-      // `get` gathers local reads into a batch. Those came first, so they must be numbered first.
-      this.readGathered(level)
-      this.read(level, source, from, to, partition, hash)
-      return BeginResult.yes
-    }
-    if (gathered.source !== source) this.readGathered(level)
-    gathered.source = source
-    if (gathered.add(from, to, partition, hash)) this.readGathered(level)
+    const number = this.order.begin(hash, to - from)
+    const { reads } = node.coordinator
+    reads.get(this.requester, number, level, deadlineMs, source, from, to, partition, hash)
     return BeginResult.yes
-  }
-
-  /** Executes the GETs that `get` has gathered. Call it before other requests and yielding. */
-  readGathered(level: ConsistencyCode): void {
-    const { gathered, node } = this.gateway
-    const { source, from, to, partitions, hashes, count } = gathered
-    if (count === 0) return
-    gathered.count = 0
-    if (count > 1) node.coordinator.reads.prefetch(hashes, count)
-    for (let i = 0; i < count; i += 1) {
-      this.read(level, source, from[i]!, to[i]!, partitions[i]!, hashes[i]!)
-    }
   }
 
   /**
@@ -228,20 +206,6 @@ export class KeyRequests {
     const lifeMs = ttlMs > 0 ? ttlMs : node.keyspaceRules.ttlOf(source, from, to)
     if (lifeMs > 0) expireCell(cell, at, Math.floor(node.wallMs()) + lifeMs)
     writes.put(requester, number, level, deadlineMs, cell, at, partition, hash)
-  }
-
-  private read(
-    level: ConsistencyCode,
-    source: Buffer,
-    from: number,
-    to: number,
-    partition: number,
-    hash: number,
-  ): void {
-    const { node, deadlineMs } = this.gateway
-    const number = this.order.begin(hash, to - from)
-    const { reads } = node.coordinator
-    reads.get(this.requester, number, level, deadlineMs, source, from, to, partition, hash)
   }
 }
 

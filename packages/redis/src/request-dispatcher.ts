@@ -101,7 +101,6 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
         return begun === BeginResult.yes
       }
     }
-    this.keys.readGathered(session.level)
     return this.run()
   }
 
@@ -148,7 +147,6 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     if (name === 'get') {
       return count === 2 ? keys.get(level, source, starts[1]!, ends[1]!) : BeginResult.no
     }
-    keys.readGathered(level)
     if (name === 'mset') {
       for (let i = 3; i < count; i += 2) {
         if (!this.mayUseFastPath(name, request, i)) return BeginResult.no
@@ -193,7 +191,7 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     const isChained = spec?.update !== undefined && this.gateway.usesChains && !isInRun
     const chain = isChained ? this.chains.find(spec, hash, reader) : undefined
     const isAdmitted =
-      chain === undefined ? order.admits(hash, 0, ordering) : order.admitsToChain(hash, ordering)
+      chain === undefined ? order.admits(hash, ordering) : order.admitsToChain(hash, ordering)
     if (!isAdmitted) return false
     if (spec !== undefined && this.admission.waitsForTtlConfirmation(spec, session)) return false
     const { login } = this.auth

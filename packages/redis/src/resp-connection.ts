@@ -345,7 +345,6 @@ export class RespConnection
     this.isServing = true
     if (answers.isBehind) keys.readPostponed(this.level, answers, this.keyspace)
     const mayRead = this.serveRequests()
-    keys.readGathered(this.level)
     chains.start()
     this.reader.settle(this.isHeld)
     this.setReading(this.countInput() && mayRead)
@@ -401,7 +400,6 @@ export class RespConnection
       if (!this.isHeld && !reader.next()) {
         if (this.isInputEnded && !this.backlog?.hasChunks) this.quit()
         if (reader.fault === undefined) return true
-        dispatcher.keys.readGathered(this.level)
         this.onFault()
         return false
       }

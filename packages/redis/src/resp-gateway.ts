@@ -26,7 +26,6 @@ import { CassioError } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
 import type { ClientState } from './client-state'
 import { KNOWN_BYTES_MAX, KnownReplies } from './known-replies'
-import { GATHERED_MAX, GatheredReads } from './protocol/gathered-reads'
 import { ReplyPages } from './protocol/reply-buffer'
 import { ErrorCounts } from './protocol/reply-errors'
 import type { RequestLimits } from './protocol/request-reader'
@@ -115,7 +114,6 @@ const REQUEST_OVERHEAD_BYTES = 1024 * 1024
 export class RespGateway {
   readonly requestPages = new MemoryPages()
   readonly replyPages = new ReplyPages()
-  readonly gathered: GatheredReads
   /** The connections whose next request waits for admission at the `RequestGate`. */
   readonly line = new WaitQueue(true)
   readonly keyService: KeyService
@@ -169,9 +167,6 @@ export class RespGateway {
     ports: Pick<Ports, 'tuning'> & AnnouncementPorts,
   ) {
     const tuning = tuningOf(ports)
-    const gatheredMax = tuning.threshold('redis.gathered-keys', GATHERED_MAX, 2)
-    const gathers = usesShortcut(ports, 'redis.gathered-reads') && !node.settings.respFullOrder
-    this.gathered = new GatheredReads(gathers ? gatheredMax : 1)
     this.usesPlainRequests = usesShortcut(ports, 'redis.plain-requests')
     this.chainBytesMax = usesShortcut(ports, 'redis.change-chains')
       ? tuning.threshold('redis.chain-bytes', CHAIN_BYTES_MAX, 64)

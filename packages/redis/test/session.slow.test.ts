@@ -90,7 +90,6 @@ describe('resp session', () => {
     })
   })
 
-  // GETs that this node can answer alone are gathered, and begin later than they were read.
   test('resp: a pipeline of GETs for keys of this node and of others: each gets its own answer', async () => {
     const node = { replicationFactor: 1 }
     await withCluster({ nodes: 3, seed: 12, node }, async (cluster) => {

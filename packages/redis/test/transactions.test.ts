@@ -58,7 +58,6 @@ describe('resp transactions', () => {
     })
   })
 
-  // A node alone gathers GETs, and carries them out later than they were read.
   test.each([1, 3])('resp: MULTI in one pipeline with its commands, %d nodes', async (nodes) => {
     await withCluster({ nodes, seed: 3 }, async (cluster) => {
       const client = await RespClient.dial(cluster)

@@ -62,12 +62,11 @@ export class ReplyOrder {
   /**
    * Whether a request may begin now.
    * @param hash The hash of its key, or EVERY_KEY or IN_ORDER.
-   * @param ahead How many earlier requests were admitted but have not called `begin` yet.
    */
-  admits(hash: number, ahead = 0, ordering: Ordering = Ordering.byKey): boolean {
+  admits(hash: number, ordering: Ordering = Ordering.byKey): boolean {
     const { head, tail, hashes, answers } = this
     if (head === tail) return true
-    if (tail - head + ahead >= IN_FLIGHT_MAX || hash === EVERY_KEY) return false
+    if (tail - head >= IN_FLIGHT_MAX || hash === EVERY_KEY) return false
     if (hash !== IN_ORDER && (this.waitsForAll(ordering) || this.hasBarrier)) return false
     for (let i = head; i < tail; i += 1) {
       const other = hashes[this.slotOf(i)]!

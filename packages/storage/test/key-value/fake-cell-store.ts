@@ -99,8 +99,6 @@ export class FakeCellStore implements CellStore {
     return refusal
   }
 
-  prefetch(): void {}
-
   isPending(hash: number): boolean {
     return this.given.some(
       ({ cell }) => keyHash(cellKey(cell, 0), 0, cellKey(cell, 0).length) === hash,

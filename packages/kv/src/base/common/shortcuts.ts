@@ -8,7 +8,6 @@ import { type Ports, type Tuning, tuningOf } from '@cassiopeia/env'
 export const SHORTCUTS = [
   // Plain operations
   'coordinator.read-at-hand',
-  'coordinator.single-replica',
   'coordinator.votes',
   'log.inline-syncs',
 
@@ -36,7 +35,6 @@ export const SHORTCUTS = [
 
   // Redis clients
   'redis.change-chains',
-  'redis.gathered-reads',
   'redis.known-replies',
   'redis.lent-values',
   'redis.plain-mset',

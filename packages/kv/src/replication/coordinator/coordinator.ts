@@ -86,7 +86,7 @@ export class Coordinator {
     // The load that the gate limits. Slices and mutations are subtracted because they are parts of
     // larger requests, which `times.inProgress` counts.
     const inProgress = () =>
-      this.begun -
+      operations.size -
       operations.partitionOperations -
       this.writes.lingering -
       this.shared.stalled -
@@ -99,11 +99,7 @@ export class Coordinator {
 
   /** Requests in flight, including those that wait at the gate. */
   get size(): number {
-    return this.begun + this.gate.waiting
-  }
-
-  private get begun(): number {
-    return this.shared.operations.size + this.writes.singleReplica.size
+    return this.shared.operations.size + this.gate.waiting
   }
 
   /** Requests in flight that have not been answered. */
@@ -225,7 +221,6 @@ export class Coordinator {
 
   close(): void {
     this.shared.close()
-    this.writes.singleReplica.close()
     this.gate.close()
   }
 

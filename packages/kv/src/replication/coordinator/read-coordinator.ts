@@ -138,12 +138,6 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     if (isWeakRead) this.maybeRepairInBackground(deadlineMs, key, from, to, partition, hash)
   }
 
-  /** Whether this node's own replica is enough. Such a read is usually answered immediately. */
-  isLocalRead(partition: number, level: ConsistencyCode): boolean {
-    const view = this.shared.view!
-    return this.readsAtHand && isLocalRead(view, view.rowOf(partition), level)
-  }
-
   /**
    * Starts a read again, because the partition's replicas have changed.
    * @param epoch `KeyspaceRules.epoch` before the change.
@@ -183,14 +177,6 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
       read.core.beginWithout(excluded)
       this.askFirst(read)
     })
-  }
-
-  /**
-   * Prefetches the keys of the first `count` hashes. Use it only if these keys are then read from
-   * memory, within the same event.
-   */
-  prefetch(hashes: Float64Array, count: number): void {
-    this.shared.store.prefetch(hashes, count)
   }
 
   /**
