@@ -1,9 +1,8 @@
 import { backoffMs, type Ports, sleep } from '@cassiopeia/env'
-import { CassioError, FeatureLevel, featureLevelOf, laneAddress } from '@cassiopeia/protocol'
+import { CassioError, laneAddress } from '@cassiopeia/protocol'
 import { type NodeSettings, ownMachineAddress } from '../base/common/options'
 import { firstLaneFor, joinParamsOf } from '../cluster/members/join'
 import type { Joining } from '../cluster/topology/joining'
-import { readKnownCluster } from '../cluster/topology/known-cluster'
 import { readFoundedNode } from '../cluster/topology/node-identity'
 
 const POLL_MS_MIN = 100
@@ -17,11 +16,8 @@ interface Layout {
 }
 
 /**
- * Decides how a lane starts, before it listens or stores an identity.
- *
- * - A new lane above 0 waits until the map has its lane 0. That also proves the feature level: the
- *   leader of an earlier release would take the lane for a machine.
- * - Below the feature level, lane 0 runs as a plain node at its machine's address.
+ * Prepares a lane's start, before it listens or stores an identity. A new lane above 0 waits until
+ * the map has its lane 0.
  *
  * @param resolve Completes the settings as for any node.
  */
@@ -33,27 +29,15 @@ export async function resolveLane(
   const stored = (await readFoundedNode(given.dataDirectory, disk))?.map
   const layout = await resolve(stored === undefined ? forFirstStart(given) : given)
   const { settings, joining } = layout
-  const find = async () => (await joining!.find()).map
+  if (stored !== undefined || given.lane!.index === 0) return layout
   try {
-    if (given.lane!.index > 0) {
-      const own = joinParamsOf(settings, '')
-      for (let polls = 0; !stored && !firstLaneFor(await find(), own); polls += 1) {
-        if (polls === QUIET_POLLS)
-          logger.warn('this lane waits until the voters have listed lane 0', {})
-        await sleep(timers, backoffMs(polls, POLL_MS_MIN, POLL_MS_MAX))
-      }
-      return layout
+    const own = joinParamsOf(settings, '')
+    for (let polls = 0; !firstLaneFor((await joining!.find()).map, own); polls += 1) {
+      if (polls === QUIET_POLLS)
+        logger.warn('this lane waits until the voters have listed lane 0', {})
+      await sleep(timers, backoffMs(polls, POLL_MS_MIN, POLL_MS_MAX))
     }
-    const joins =
-      settings.members.length === 0 ||
-      (joining && (await readKnownCluster(disk, given.dataDirectory)))
-    const map = stored ?? (joins ? await find() : undefined)
-    const featureLevel = map === undefined ? settings.featureLevelMax : featureLevelOf(map)
-    if (featureLevel >= FeatureLevel.lanes) return layout
-    const advice = `Restart it when the cluster has feature level ${FeatureLevel.lanes}.`
-    logger.warn('this node uses only one core', { featureLevel, advice })
-    const advertise = ownMachineAddress(settings)
-    return { settings: { ...settings, advertise, lane: undefined }, joining }
+    return layout
   } catch (error) {
     joining?.close()
     throw error

@@ -151,7 +151,7 @@ export class LevelRaiser implements LevelPeer {
 
   private memberWith(id: string): LevelPeer {
     const { membership, calls } = this.parts
-    const { map, ownIndex } = membership.view!
+    const { map, ownIndex } = membership.storedView!
     if (id === map.seats[ownIndex]) return this
     const peer = membership.peerOf(id)
     // Another node at the member's address must not confirm in its place.
@@ -178,7 +178,7 @@ export class LevelRaiser implements LevelPeer {
     const { code, message: reason } = error as CassioError
     if (code === 'CASSIO_CLOSED' || this.failures.get(id) === code) return undefined
     this.failures.set(id, code)
-    const peer = addressIn(this.parts.membership.view!.map, id)
+    const peer = addressIn(this.parts.membership.storedView!.map, id)
     this.parts.logger.warn('a member has not stored the feature level', {
       peer,
       featureLevel: level,

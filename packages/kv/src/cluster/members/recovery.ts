@@ -172,7 +172,7 @@ export class VoterRecovery {
       return
     }
     if (!isUsed(this.used, settings.recover)) await this.persistUsed()
-    if (membership.view !== view) {
+    if (membership.storedView !== view) {
       this.next = this.recoverInTurn
       return
     }
@@ -197,7 +197,7 @@ export class VoterRecovery {
       return
     }
     const featureLevel = await this.parts.level.levelToRecover(view)
-    if (membership.view !== view) {
+    if (membership.storedView !== view) {
       this.next = this.recoverInTurn
       return
     }

@@ -11,6 +11,7 @@ import {
   type MapParams,
   type MembersAnswer,
   MessageType,
+  needsMigration,
   PROTOCOL_VERSION,
   parseAddress,
   refusesConnection,
@@ -26,7 +27,7 @@ import { PeerCalls } from '../../base/transport/peer-calls'
 import { PeerLink, type PeerLinkOwner } from '../../base/transport/peer-link'
 import { TimeSlices } from '../../base/transport/time-slices'
 import { TurnClock } from '../../base/transport/turn-clock'
-import { CHANGING_FORMAT } from './map-format'
+import { tooOldText } from './feature-gate'
 import { Seeds } from './seeds'
 
 const CALL_TIMEOUT_MS = 15_000
@@ -113,7 +114,10 @@ export class Joining implements PeerLinkOwner {
     link.start()
   }
 
-  /** Fetches the cluster map. `host` is this node's own host on the connection that answered. */
+  /**
+   * Fetches the cluster map. `host` is this node's own host on the connection that answered.
+   * @throws CassioError CASSIO_FOUNDING_MISMATCH if the cluster is too old for this release.
+   */
   async find(): Promise<{ readonly map: ClusterMap; readonly host: string }> {
     // Without `knowsDatacenters`, the answer has only the members of one datacenter.
     const params: MapParams = { knowsDatacenters: true, datacenters: [this.settings.datacenter] }
@@ -122,8 +126,14 @@ export class Joining implements PeerLinkOwner {
       return { bytes: asMapBytes(full?.map, link), tables: full?.tables }
     }
     const { answer, link } = await this.ask('map', params, read)
-    const { bytes, tables } = answer
-    return { map: { ...decodeClusterMap(bytes), ...(tables && { tables }) }, host: link.localHost }
+    const map = {
+      ...decodeClusterMap(answer.bytes),
+      ...(answer.tables && { tables: answer.tables }),
+    }
+    if (needsMigration(map)) {
+      throw new CassioError('CASSIO_FOUNDING_MISMATCH', tooOldText(link.name))
+    }
+    return { map, host: link.localHost }
   }
 
   /** Makes this node a member. @returns the cluster map that contains it. */
@@ -186,8 +196,6 @@ export class Joining implements PeerLinkOwner {
       let refusal: CassioError | undefined
       for (const link of this.links) {
         try {
-          if (method === 'join' && link.open && link.mapFormat < CHANGING_FORMAT)
-            throw oldVersionError(link)
           const answer = await this.calls.call(link, method, params, CALL_TIMEOUT_MS)
           return { answer: read(answer, link), link }
         } catch (error) {
@@ -217,9 +225,4 @@ export class Joining implements PeerLinkOwner {
 function asMapBytes(answer: unknown, { name }: PeerLink): Buffer {
   if (answer instanceof Uint8Array) return Buffer.from(answer)
   throw new CassioError('CASSIO_PROTOCOL', `${name}: the answer contains no cluster map`)
-}
-
-function oldVersionError({ name }: PeerLink): CassioError {
-  const message = `${name} runs an earlier version, which cannot accept new members: upgrade it`
-  return new CassioError('CASSIO_UNAVAILABLE', message)
 }

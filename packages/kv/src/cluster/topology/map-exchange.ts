@@ -5,7 +5,6 @@ import type { PeerLink } from '../../base/transport/peer-link'
 import { Authority, type AuthorityOwner } from './authority'
 import type { ClusterView } from './cluster-view'
 import { OLD_COPY_TEXT } from './disk-mark'
-import { CHANGING_FORMAT } from './map-format'
 import { decodeMapUpdate, MapUpdates } from './map-updates'
 import type { ProvisionalMap } from './provisional-map'
 
@@ -13,7 +12,7 @@ import type { ProvisionalMap } from './provisional-map'
 const RESEND_MS = 1_000
 
 export interface MapExchangeOwner {
-  readonly view: ClusterView | undefined
+  readonly storedView: ClusterView | undefined
   /** The newest map, which may not be durable yet. */
   readonly latest: ClusterMap | undefined
   /** Like `latest`, but also a map that did not fit on the disk. */
@@ -64,7 +63,7 @@ export class MapExchange implements AuthorityOwner {
 
   /** The map in use, unless it may not be committed. Only this map is sent to other nodes. */
   get committed(): ClusterMap | undefined {
-    return this.isInDoubt ? undefined : this.owner.view?.map
+    return this.isInDoubt ? undefined : this.owner.storedView?.map
   }
 
   private get isInDoubt(): boolean {
@@ -104,7 +103,7 @@ export class MapExchange implements AuthorityOwner {
    * check, every node would resend changes that are already on their way.
    */
   private isFollowing(peer: PeerLink, epoch: number): boolean {
-    if (this.owner.view?.isRemote(peer.member) !== true) return false
+    if (this.owner.storedView?.isRemote(peer.member) !== true) return false
     const { nowMs } = this.ports.time
     const last = this.lastReported.get(peer)
     if (last?.epoch === epoch) return nowMs < last.atMs + RESEND_MS
@@ -114,7 +113,7 @@ export class MapExchange implements AuthorityOwner {
 
   inform(peer: PeerLink, epoch: number): void {
     const map = this.committed
-    if (map === undefined || epoch >= map.epoch || !canFollow(peer)) return
+    if (map === undefined || epoch >= map.epoch || !peer.isUsable) return
     const { nowMs } = this.ports.time
     const last = this.lastSent.get(peer)
     if (last !== undefined && last.epoch >= epoch && nowMs < last.atMs + RESEND_MS) return
@@ -151,18 +150,18 @@ export class MapExchange implements AuthorityOwner {
   private spread(epoch: number, map: ClusterMap): void {
     for (const message of this.history.since(epoch, map)) {
       for (const peer of this.owner.peers) {
-        if (canFollow(peer)) peer.send(MessageType.MAP_CHANGE, message)
+        if (peer.isUsable) peer.send(MessageType.MAP_CHANGE, message)
       }
     }
   }
 
   onRaftMessage(to: string, message: Buffer): void {
     const peer = this.owner.peerOf(to)
-    if (peer !== undefined && canFollow(peer)) peer.send(MessageType.RAFT, message)
+    if (peer?.isUsable === true) peer.send(MessageType.RAFT, message)
   }
 
   isFar(id: string): boolean {
-    const { view } = this.owner
+    const view = this.owner.storedView
     return view?.hasDatacenters === true && view.isRemote(view.seatOf(id))
   }
 
@@ -173,8 +172,4 @@ export class MapExchange implements AuthorityOwner {
   onFatal(error: CassioError): void {
     this.owner.onFatal(error)
   }
-}
-
-function canFollow(peer: PeerLink): boolean {
-  return peer.isUsable && peer.mapFormat >= CHANGING_FORMAT
 }
