@@ -94,7 +94,7 @@ groups:
             with iostat -x 1 or iotop.
 
       - alert: CassiopeiaNodeSlow
-        expr: max by (node, problem) (cassiopeia_problem_seconds{problem=~"processor-slow|link-slow|node-slow"}) > 120
+        expr: max by (node, problem) (cassiopeia_problem_seconds{problem=~"processor-slow|link-slow"}) > 120
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.node }} has been slower than its peers for {{ $value | humanizeDuration }}: {{ $labels.problem }}'

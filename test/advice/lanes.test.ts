@@ -1,10 +1,7 @@
 /** The advice for machines with several cores. */
-import { FeatureLevel } from '@cassiopeia/protocol'
 import { heed } from './heed'
 import { addressOf, KEYS, Operator } from './operator'
 import { DATA } from './simulated-node'
-
-const LOW_LEVEL = `--feature-level-max ${FeatureLevel.lanes - 1}`
 
 /** Waits until both lanes of a machine are members. */
 async function untilLanes(operator: Operator, index: number): Promise<void> {
@@ -23,34 +20,6 @@ Operator.test('lanes: more replicas than machines', { nodes: 0, isNew: true }, a
   await operator.startWith(0, operator.heed('Start with …, or name all machines in --members.')[0]!)
   await operator.fill()
 })
-
-Operator.test(
-  'lanes: a founder is too old for them',
-  { nodes: ['--cores 2', LOW_LEVEL], isNew: true },
-  async (operator) => {
-    await operator.start(0, 1)
-    await operator.log(0)
-    operator.heed('Upgrade them, or omit --cores.')
-    await operator.startWithout(0, '--cores')
-    await operator.fill()
-  },
-)
-
-Operator.test(
-  'lanes: the cluster is too old for them',
-  { nodes: 1, flags: LOW_LEVEL },
-  async (operator) => {
-    await operator.startNew(`${operator.joinFlag} --cores 2`)
-    await operator.log(1, 'only one core')
-    operator.heed('Restart it when the cluster has feature level ….')
-    await operator.start(1)
-    await operator.log(1, '--cores needs')
-    operator.heed('Restart it once the cluster has that.')
-    await operator.startWithout(0, '--feature-level-max')
-    await operator.start(1)
-    await untilLanes(operator, 1)
-  },
-)
 
 Operator.test('lanes: too little memory, then more cores', { nodes: 1 }, async (operator) => {
   await operator.startWith(0, '--cores 4 --total-memory-bytes 1GiB')

@@ -115,24 +115,6 @@ Operator.test(
   },
 )
 
-Operator.test('a slow node of an earlier release: its link is mended', {}, async (operator) => {
-  const [other, , far] = operator.machines.map(({ process }) => process)
-  const { tick } = SlowNodeWatch.prototype
-  // An earlier release reports no delays.
-  jest.spyOn(SlowNodeWatch.prototype, 'tick').mockImplementation(function (
-    this: SlowNodeWatch,
-    ...given
-  ) {
-    tick.apply(this, given)
-    const [view] = given
-    if (view.addressOf(view.ownIndex) === addressOf(2)) Object.assign(this, { delays: undefined })
-  })
-  operator.simulation.setDistance(far!, other!, 20)
-  await operator.status('node-slow')
-  operator.heed('Check it with ping and top.')
-  operator.simulation.setDistance(far!, other!, 0)
-})
-
 Operator.test('an upgrade is unfinished: it is finished', {}, async (operator) => {
   const earlier = jest.replaceProperty(version as { VERSION: string }, 'VERSION', '0.0.1')
   await operator.start(2)

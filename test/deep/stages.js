@@ -153,7 +153,7 @@ const cqlOutside = {
   count: linesLike(/^passed: /),
   jobs: () =>
     [
-      ...['gocql', 'jaeger', 'drivers', 'drivers --upgrading', 'dsbulk --restore'],
+      ...['gocql', 'jaeger', 'drivers', 'dsbulk --restore'],
       ...['temporal-persistence', 'temporal-server', 'mappers', 'vector-stores', 'table-watch'],
       ...['table-files', 'table-round-trip'],
       ...['cassandra-flag', 'janusgraph', 'roles'],

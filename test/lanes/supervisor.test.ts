@@ -234,17 +234,4 @@ onLinux('supervisor: members', () => {
     await machine.restart({ flags: ['--recover', /--recover (\d+)/.exec(machine.stderr)![1]!] })
     await cluster.untilAlive()
   })
-
-  deepTest(
-    'below the feature level: founding and joining nodes warn, and use one core',
-    async () => {
-      cluster = new Machines({ count: 1, flags: ['--feature-level-max', '7'] })
-      await cluster.machines[0]!.restart()
-      await cluster.join({ flags: [] })
-      for (const machine of cluster.machines) {
-        expect(machine.stderr).toContain('--cores needs feature level 8')
-        await until('no other process runs', () => machine.childPids().length === 0)
-      }
-    },
-  )
 })

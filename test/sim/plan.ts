@@ -102,8 +102,8 @@ export interface Plan {
   /** Absent: only the operator changes the members. */
   readonly autopilot?: PlannedAutopilot
   /**
-   * Where members change: the founder that holds the feature level at 0, until it is restarted or
-   * has left. Absent: the cluster is founded at the latest level.
+   * Where members change: the founder that holds the previous release's feature level, until it is
+   * restarted or has left. Absent: the cluster is founded at the latest level.
    */
   readonly earlierFounder?: number
   /** Until heal. With a lull, calls pause in the middle for longer than hints are kept. */

@@ -4,6 +4,7 @@ const { Rebalancer } = require('../../../packages/kv/dist/cluster/members/rebala
 const { workerOf } = require('../../../packages/kv/dist/cluster/members/rebalance/handover')
 const { planChange } = require('../../../packages/kv/dist/cluster/members/plan/plan')
 const { foundCluster } = require('../../../packages/kv/dist/cluster/topology/found-cluster')
+const { FEATURE_LEVEL_MAX } = require('@cassiopeia/protocol')
 const { encodeFounder } = require('../../../packages/kv/dist/cluster/topology/founding-core')
 const { applyChange } = require('../../../packages/kv/dist/cluster/topology/map-change')
 const {
@@ -18,7 +19,10 @@ const PLAN_FACTS = { ...EVERYBODY_ANSWERS, load: () => undefined, bytesPerSecond
 function found(count, partitionBits) {
   const founders = Array.from({ length: count }, (_, index) => {
     const { address, id, rack, datacenter, weight } = memberOf(index)
-    return [address, encodeFounder({ id, rack, datacenter, weight })]
+    return [
+      address,
+      encodeFounder({ id, rack, datacenter, weight, featureLevel: FEATURE_LEVEL_MAX }),
+    ]
   })
   return foundCluster(Object.fromEntries(founders), { replicationFactor: 3, partitionBits })
 }

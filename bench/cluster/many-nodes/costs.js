@@ -20,11 +20,11 @@ function usedBytes() {
 }
 
 /** Founds a cluster with default settings, leaves it idle, uses it, and adds a node. */
-async function measureCosts(world, nodes, options) {
+async function measureCosts(world, nodes) {
   const startedBytes = usedBytes()
   const startedSeconds = cpuSeconds()
   world.takeTraffic()
-  const cluster = await world.found(nodes, options)
+  const cluster = await world.found(nodes, {})
   const founding = {
     cpuSeconds: cpuSeconds() - startedSeconds,
     virtualMs: cluster.simulation.nowMs,

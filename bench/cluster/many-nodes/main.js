@@ -2,7 +2,7 @@
  * Large clusters of whole nodes in the simulator: founding, idle traffic, connections, and how soon
  * a dead node is noticed.
  *
- *   npm run bench -- many-nodes [--nodes 3,12,96] [--only costs|suspicions] [--feature-level 1]
+ *   npm run bench -- many-nodes [--nodes 3,12,96] [--only costs|suspicions]
  *                               [--repository DIR] [--json] [--out bench/results/many-nodes]
  *
  * Each cluster is also written to, scanned, asked for its status, and gets one more node. All figures
@@ -20,18 +20,15 @@ const { openRepository, sum } = require('./world')
 const flags = readFlags({
   nodes: { type: 'string', default: '3,12,96' },
   only: { type: 'string' },
-  'feature-level': { type: 'string' },
 })
 
 async function main() {
   const world = openRepository(flags.repository)
-  const level = flags['feature-level']
-  const options = level === undefined ? {} : { featureLevelMax: Number(level) }
   const report = { machine: describeMachine(tmpdir()), costs: [], suspicions: [] }
   const parts = { costs: measureCosts, suspicions: measureSuspicions }
   for (const nodes of flags.nodes.split(',').map(Number)) {
     for (const [name, measure] of Object.entries(parts)) {
-      if ((flags.only ?? name) === name) report[name].push(await measure(world, nodes, options))
+      if ((flags.only ?? name) === name) report[name].push(await measure(world, nodes))
     }
   }
   printReport(flags, `# Many nodes\n\n${render(report)}\n`, report)

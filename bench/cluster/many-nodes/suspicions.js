@@ -12,8 +12,8 @@ const NODES_PER_VICTIM = 9
  * Stops nodes without closing their connections.
  * @returns when the others suspect a dead node, and what share of them suspects one that returns.
  */
-async function measureSuspicions(world, nodes, options) {
-  const cluster = await world.found(nodes, { ...options, antiEntropy: false })
+async function measureSuspicions(world, nodes) {
+  const cluster = await world.found(nodes, { antiEntropy: false })
   await cluster.advance(IDLE_MS + 1_000)
   const waiting = Array.from({ length: TRIALS }, () => STALLS_MS).flat()
   const results = []

@@ -29,7 +29,6 @@ const SLOW: Partial<Record<ProblemKind, string>> = {
   'disk-slow': 'slow disk',
   'processor-slow': 'slow processor',
   'link-slow': 'slow link',
-  'node-slow': 'slow',
 }
 
 export function machinesIn({ machines, members }: NodeStatus): readonly Machine[] {

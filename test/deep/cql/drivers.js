@@ -2,10 +2,7 @@
  * Runs the drivers for Java, Go, Python, Node and Rust, and cqlsh, against three nodes that need
  * TLS and a password.
  *
- *   node test/deep/cql/drivers.js [--upgrading] [cqlsh|java|go|python|node|rust …]
- *
- * With `--upgrading`, the cluster stays at the feature level of 0.5.0, so that the drivers must
- * step down to version 4 of the protocol. The programs find the highest version in VERSION_MAX.
+ *   node test/deep/cql/drivers.js [cqlsh|java|go|python|node|rust …]
  *
  * Each driver has a program in `drivers/`, whose arguments are the port and the file of the CA.
  * All programs follow these steps, and after each they print `waiting` and read a line:
@@ -31,8 +28,8 @@ const { runSuite } = require('./suite')
 const SECRET = 'known to these three nodes'
 const USER = 'app'
 const KEYS = 60
-const IS_UPGRADING = process.argv.includes('--upgrading')
-const VERSION_MAX = IS_UPGRADING ? 4 : 5
+/** The highest version of the protocol. The drivers' programs find it in their environment. */
+const VERSION_MAX = 5
 const compressorOf = (name) => join(folderOf('compressors'), name)
 const sourceOf = (name) => join(__dirname, 'drivers', name)
 
@@ -228,6 +225,5 @@ const needs = new Set(names.flatMap((name) => NEEDS[name] ?? []))
 
 runSuite('drivers', needs, (directory) => {
   const options = { nodes: 3, secret: SECRET, flags: ['--tls', 'required'] }
-  if (IS_UPGRADING) options.flags.push('--feature-level-max', '7')
   return withServer(startNodes(directory, options), (it) => checkDrivers(it, directory, names))
 })

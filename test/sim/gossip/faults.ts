@@ -1,4 +1,4 @@
-import { FeatureLevel, type NodeStatus } from '@cassiopeia/protocol'
+import type { NodeStatus } from '@cassiopeia/protocol'
 import type { SeatCounters } from '../../../packages/kv/src/cluster/gossip/seat-counters'
 import { insideOf } from '../../inside'
 import { RedisClient } from '../protocols/redis-client'
@@ -56,9 +56,7 @@ export const FAULTS = {
     world.cluster.kill(victim)
     await world.within(600, 'dead-noticed', isNoticed(world, victim))
     await world.pass(world.random.below(2_000))
-    await world.cluster.run(
-      world.cluster.restart(victim, { featureLevelMax: FeatureLevel.seatGossip }),
-    )
+    await world.cluster.run(world.cluster.restart(victim))
     await world.settle()
     // Its counter has begun again, below the one that the others know.
     await world.pass(WATCHED_MS)
@@ -157,21 +155,7 @@ export const FAULTS = {
 export async function join(world: GossipWorld): Promise<void> {
   const late = world.pick(world.nodes.filter((index) => !world.cluster.node(index).leadsVoters))
   const release = holdMaps(world, late)
-  await world.cluster.run(world.cluster.startNewcomer({ featureLevelMax: FeatureLevel.seatGossip }))
+  await world.cluster.run(world.cluster.startNewcomer())
   await world.pass(WATCHED_MS)
-  release()
-}
-
-/** All nodes are upgraded, and one gets the map with the new level long after the others. */
-export async function rise(world: GossipWorld): Promise<void> {
-  const { cluster, nodes } = world
-  const featureLevelMax = FeatureLevel.seatGossip
-  await cluster.run(Promise.all(nodes.map((index) => cluster.restart(index, { featureLevelMax }))))
-  const late = world.pick()
-  const release = holdMaps(world, late)
-  const hasRisen = (index: number) =>
-    index === late || cluster.node(index).featureLevel === featureLevelMax
-  await world.within(10_000, 'level-rises', () => nodes.every(hasRisen))
-  await world.pass(IDLE_MS + WATCHED_MS + 1_000)
   release()
 }

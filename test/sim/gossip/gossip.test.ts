@@ -1,10 +1,10 @@
 import { KeyedRandom } from '@cassiopeia/env'
-import { FeatureLevel, onBrokenInvariant } from '@cassiopeia/protocol'
+import { onBrokenInvariant } from '@cassiopeia/protocol'
 import { startCluster } from '@cassiopeia/server'
 import { testSeeds } from '../../seed'
 import { byTier, deepTest } from '../../tiers'
 import { GOSSIP_WORLD_BUGS } from '../planted/gossip'
-import { FAULTS, join, rise } from './faults'
+import { FAULTS, join } from './faults'
 import { GossipWorld, IDLE_MS, NODES, SECRET } from './world'
 
 type Fault = (world: GossipWorld) => Promise<void>
@@ -16,7 +16,6 @@ const SEARCHED_SEEDS_MAX = 20
 async function run(seed: number, draw: (random: KeyedRandom) => readonly Fault[]): Promise<void> {
   const random = new KeyedRandom(seed, 'gossip world')
   const faults = draw(random)
-  const isUpgrade = faults[0] === rise
   const cluster = await startCluster({
     nodes: NODES,
     simulated: true,
@@ -26,7 +25,6 @@ async function run(seed: number, draw: (random: KeyedRandom) => readonly Fault[]
       replicationFactor: 1,
       // With a secret, links have TLS.
       ...(seed % 2 === 0 && { secret: SECRET }),
-      featureLevelMax: FeatureLevel.seatGossip - Number(isUpgrade),
     },
     tuning: { 'links.idle-ms': IDLE_MS },
   })
@@ -34,7 +32,7 @@ async function run(seed: number, draw: (random: KeyedRandom) => readonly Fault[]
   const broken: string[] = []
   const stop = onBrokenInvariant(({ message }) => broken.push(message))
   try {
-    if (!isUpgrade) await world.settle()
+    await world.settle()
     for (const fault of faults) {
       await fault(world)
       await world.settle()
@@ -54,7 +52,7 @@ describe('gossip and resting links under faults', () => {
       run(seed, (random) => {
         const ranked = Object.values(FAULTS).map((fault) => ({ fault, rank: random.unit() }))
         const faults = ranked.sort((a, b) => a.rank - b.rank).map(({ fault }) => fault)
-        return seed % 2 === 0 ? [rise, ...faults] : [...faults, join]
+        return [...faults, join]
       }),
   )
 
@@ -65,7 +63,7 @@ describe('gossip and resting links under faults', () => {
       // the first seed that finds it. Odd seeds run without TLS, and so faster.
       const search = async () => {
         for (let seed = 1; seed < 2 * SEARCHED_SEEDS_MAX; seed += 2) {
-          await run(seed, () => [{ ...FAULTS, rise }[bug.fault]])
+          await run(seed, () => [FAULTS[bug.fault]])
         }
       }
       await expect(search()).rejects.toThrow(`${bug.rule}:`)

@@ -1,4 +1,4 @@
-import { FEATURE_LEVEL_MAX } from '@cassiopeia/protocol'
+import { FEATURE_LEVEL_MAX, FEATURE_LEVEL_MIN } from '@cassiopeia/protocol'
 import { replayCommand, seeds } from '../../seed'
 import { byTier, HAS_ALL_SEEDS } from '../../tiers'
 import { LEVEL_WORLD_BUGS } from '../planted/levels'
@@ -17,7 +17,7 @@ const EXPECTED = [
   'later node joined',
   'join refused',
   'feature before map',
-  'recovered at level 0',
+  `recovered at level ${FEATURE_LEVEL_MIN}`,
   `recovered at level ${FEATURE_LEVEL_MAX}`,
 ]
 

@@ -3,6 +3,7 @@ import {
   type ClusterMap,
   ConsistencyLevel,
   FEATURE_LEVEL_MAX,
+  FEATURE_LEVEL_MIN,
   onBrokenInvariant,
 } from '@cassiopeia/protocol'
 import { startCluster } from '@cassiopeia/server'
@@ -14,9 +15,9 @@ import { FAULTS, loseVoters } from './faults'
 import { LATER, LevelWorld, MOMENTS } from './world'
 
 /**
- * One seeded upgrade of a cluster at level 0 or at the level before the latest, node by node. The
- * two steps that raise the level take milliseconds, which faults at random times would miss. So the
- * seed aims each of its faults at one of the `MOMENTS`. Afterwards the level must rise on all nodes.
+ * One seeded upgrade of a cluster from the previous release's level, node by node. The two steps
+ * that raise the level take milliseconds, which faults at random times would miss. So the seed aims
+ * each of its faults at one of the `MOMENTS`. Afterwards the level must rise on all nodes.
  */
 
 /** The share of runs in which most voters are lost for good. */
@@ -33,7 +34,7 @@ const USE_EVERY_MS = 200
 
 export async function runLevelWorld(seed: number): Promise<LevelWorld> {
   const random = new KeyedRandom(seed, 'level world')
-  const earlier = { featureLevelMax: seed % 3 === 0 ? FEATURE_LEVEL_MAX - 1 : 0 }
+  const earlier = { featureLevelMax: FEATURE_LEVEL_MIN }
   const cluster = await startCluster({
     nodes: 3 + random.below(3),
     simulated: true,

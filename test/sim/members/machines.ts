@@ -1,5 +1,5 @@
 import type { SimProcess } from '@cassiopeia/env'
-import { FEATURE_LEVEL_MAX } from '@cassiopeia/protocol'
+import { FEATURE_LEVEL_MAX, FEATURE_LEVEL_MIN } from '@cassiopeia/protocol'
 import {
   type Node,
   type NodeOptions,
@@ -76,7 +76,7 @@ function foundingOptions(plan: Plan): Partial<NodeOptions> {
     // Every later start has the latest level.
     get featureLevelMax() {
       started += 1
-      return started - 1 === earlierFounder ? 0 : FEATURE_LEVEL_MAX
+      return started - 1 === earlierFounder ? FEATURE_LEVEL_MIN : FEATURE_LEVEL_MAX
     },
     get rack() {
       const rack = rackOf(asked % nodes, racks)

@@ -11,7 +11,7 @@ import { type PlantedBug, replace } from './planted-bug'
 export interface GossipBug {
   readonly name: string
   /** The fault of `test/sim/gossip` that shows it, and the rule that it breaks. */
-  readonly fault: keyof typeof FAULTS | 'rise'
+  readonly fault: keyof typeof FAULTS
   readonly rule: string
   plant(): () => void
 }
@@ -35,22 +35,6 @@ export const GOSSIP_WORLD_BUGS: readonly GossipBug[] = [
         (set) =>
           function (this: SeatCounters, seat: number, counter: number) {
             if (counter > this.encoded.readUInt16BE(2 * seat)) set.call(this, seat, counter)
-          },
-      ),
-  },
-  {
-    name: 'a node sends counters only once its own map has the level',
-    fault: 'rise',
-    rule: 'false-suspicion',
-    plant: () =>
-      replace(
-        GossipService,
-        'onSeatHeartbeat',
-        (onSeatHeartbeat) =>
-          function (this: GossipService, ...given) {
-            const before = Reflect.get(this, 'usesSeats')
-            onSeatHeartbeat.apply(this, given)
-            Reflect.set(this, 'usesSeats', before)
           },
       ),
   },
@@ -110,6 +94,4 @@ export const GOSSIP_BUGS: readonly PlantedBug[] = GOSSIP_WORLD_BUGS.map((bug) =>
   rig: 'tests',
   suites: ['test/sim/gossip/gossip'],
   tests: 'seeds',
-  // The level rises only with even seeds, and the gate runs just the first.
-  ...(bug.fault === 'rise' && { seedsFactor: 2 }),
 }))

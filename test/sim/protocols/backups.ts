@@ -220,8 +220,8 @@ export function backups(scene: Scene): Workload {
       ])
     },
     async finish() {
-      // Files may stay damaged, and the founder of an earlier version may stay a member.
-      const mayFail = plan.kinds.includes('rot') || plan.earlierFounder !== undefined
+      // Files may stay damaged.
+      const mayFail = plan.kinds.includes('rot')
       for (const runner of runners) {
         let failure = await backUp(runner)
         for (let attempt = 1; failure && !mayFail && attempt < FINAL_ATTEMPTS; attempt += 1) {

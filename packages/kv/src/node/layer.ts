@@ -93,8 +93,6 @@ export interface Provided {
   readonly decideSchema: MapEditor['decideSchema']
   readonly tableTtls: TtlConfirmationParts['tables']
   readonly findChunk: ChunkFinder
-  /** Refuses to raise the feature level while keys of an earlier release are in the way. */
-  readonly requireNoLeftovers: () => Promise<void>
   /** The others are parts of the node's status and metrics. */
   readonly leftoverFindings: ReportParts['leftovers']
   readonly tableFindings: ReportParts['tables']
@@ -111,7 +109,6 @@ const PROVIDED: Readonly<Record<keyof Provided, true>> = {
   decideSchema: true,
   tableTtls: true,
   findChunk: true,
-  requireNoLeftovers: true,
   leftoverFindings: true,
   tableFindings: true,
   indexStatuses: true,

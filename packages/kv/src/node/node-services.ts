@@ -244,12 +244,10 @@ function connectCluster(
     plain: () => all().acceptor.plain,
     clients: () => all().clients.size + sumOf(all().layers.all, (layer) => layer.clients?.() ?? 0),
   })
-  membership.features.withLeftovers = () => reports.withLeftovers()
   const { regular } = transport
   const gossipService = new GossipService({
     core: gossip,
     clocks: stamper,
-    serial,
     membership,
     load: reports.load,
     intervalMs: settings.gossipIntervalMs,
@@ -266,7 +264,6 @@ function connectCluster(
     audit: parts.audit,
     hasAcceptedDamage: parts.selfRepair.hasAccepted,
     awaitHints: (seats, deadlineMs) => serial.awaitHints(undefined, deadlineMs, seats),
-    requireNoLeftovers: () => provided().requireNoLeftovers(),
     loads,
     keyspaceSizes: () => all().keyspaces.load().sizes.ofAll(),
     disk,

@@ -1,5 +1,5 @@
 import { CassioClient } from '@cassiopeia/client'
-import { FeatureLevel, machineOf } from '@cassiopeia/protocol'
+import { machineOf } from '@cassiopeia/protocol'
 import { deepOnly, deepTest } from '../../../../test/tiers'
 import { votersOf } from '../../src/cluster/topology/voters'
 import { FILES, writeFiles } from '../base/transport/tls-support'
@@ -61,13 +61,6 @@ describe('lanes: founding', () => {
     await expect(start(3)).rejects.toThrow('3 replicas need as many machines, not 1')
     await start(1)
   })
-
-  test('another founder is below the feature level: refused, and works with one core', async () => {
-    await using lanes = new LaneCluster({ cores: [2, 1] })
-    const other = lanes.startLane(1, 0, { featureLevelMax: FeatureLevel.lanes - 1 })
-    await expect(run(lanes, lanes.restart(0))).rejects.toThrow('must support feature level')
-    await run(lanes, Promise.all([other, lanes.restart(0, 1)]))
-  })
 })
 
 describe('lanes: restarts', () => {
@@ -113,25 +106,6 @@ describe('lanes: restarts', () => {
     }
     await restartAll(lanes, 2)
     expect(lanes.map.members).toHaveLength(4)
-  })
-
-  test('a cluster below the feature level: a machine joins as a plain node', async () => {
-    const optionsOf = (machine: number) =>
-      machine === 0 ? { featureLevelMax: FeatureLevel.lanes - 1 } : {}
-    await using lanes = await LaneCluster.start({ cores: [1], node, optionsOf })
-    // A founder listens before it has seen the cluster, so it needs a second start.
-    lanes.addMachine(2, { members: ['2.invalid:9000'], join: lanes.contactPoints })
-    await expect(run(lanes, lanes.startLane(1, 0))).rejects.toThrow('again with one core')
-    await run(lanes, lanes.startLane(1, 0))
-    void lanes.startLane(1, 1)
-    await run(lanes, lanes.connected())
-    await lanes.cluster.advance(3_000)
-    expect(addresses(lanes)).toEqual(['1:9000', '2:9000 joined'])
-    expect(logOf(lanes).map(({ event }) => event)).toContain('this node uses only one core')
-    await run(lanes, lanes.startLane(0, 0, { featureLevelMax: FeatureLevel.lanes }))
-    await lanes.cluster.simulation.runUntil(() => lanes.node(1).featureLevel >= FeatureLevel.lanes)
-    await run(lanes, lanes.restart(1))
-    expect(addresses(lanes)).toEqual(['1:9000', '2:9001 joined', '2:9002 joined'])
   })
 })
 

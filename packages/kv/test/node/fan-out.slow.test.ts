@@ -1,4 +1,4 @@
-import { FEATURE_LEVEL_MAX } from '@cassiopeia/protocol'
+import { FEATURE_LEVEL_MAX, FEATURE_LEVEL_MIN } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '@cassiopeia/server'
 import { deepTest } from '../../../../test/tiers'
 import { RespClient } from '../../../redis/test/resp-client'
@@ -64,7 +64,7 @@ describe('fan-out', () => {
   })
 
   test('fan-out: the feature level rises: watches, cursors and subscribers go on', async () => {
-    const options = { nodes: 5, node: { ...node, featureLevelMax: 1 } }
+    const options = { nodes: 5, node: { ...node, featureLevelMax: FEATURE_LEVEL_MIN } }
     await withCluster(options, async (cluster) => {
       const free = { featureLevelMax: FEATURE_LEVEL_MAX }
       for (const index of [0, 1, 2, 3]) await cluster.run(cluster.restart(index, free))

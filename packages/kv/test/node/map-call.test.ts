@@ -32,25 +32,11 @@ const spread: ClusterMap = {
   removed: [{ id: 'x', address: 'x:9000', epoch: 1, datacenter: 'south' }],
 }
 
-test('map: no schemes and no keyspaces: every client gets format 1, as ever', () => {
+test('map: no schemes and no keyspaces: a client gets format 1', () => {
   expect(mapForClient(plain, 'west', { knowsDatacenters: true })).toEqual(
     encodeMapForClients(plain),
   )
 })
-
-test.each([
-  ['keyspaces alone', { ...plain, keyspaces }, 'west', 'east', members, 2],
-  ['a datacenter with replicas', spread, 'west', 'west', inside('west'), 1],
-  ['a datacenter without replicas', spread, 'north', 'east', inside('east'), 2],
-])(
-  'map: an earlier client, %s: gets the replicas of keyspace 0',
-  (_, map, own, site, listed, factor) => {
-    const given = decodeClusterMap(mapForClient(map, own, {}) as Buffer)
-    expect([given.members, given.replicationFactor]).toEqual([listed, factor])
-    const table = PlacementTable.fromBytes(given.placement)
-    expect(table.replicaIds(7)).toEqual(tableOf(site).replicaIds(7).slice(0, factor))
-  },
-)
 
 test('map: a client that knows datacenters: gets everything, but of large tables its own', () => {
   const params = { knowsDatacenters: true, datacenters: ['west'] }

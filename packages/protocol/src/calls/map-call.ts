@@ -2,14 +2,14 @@ import type { ClusterMap } from '../cluster/cluster-map'
 
 /**
  * The call 'map', which fetches the cluster map. The answer is null if the caller's map has the
- * same epoch as the node's. It is a `FullMapAnswer` if the caller sets `knowsDatacenters` and the
- * cluster has replication schemes or keyspaces. Otherwise it is the map, encoded in format 1. Nodes
- * of earlier releases ignore all parameters but `epoch`.
+ * same epoch as the node's. It is a `FullMapAnswer` if the cluster has replication schemes or
+ * keyspaces. Otherwise it is the map, encoded in format 1.
  */
 export interface MapParams {
   /** The epoch of the caller's map. */
   readonly epoch?: number
-  readonly knowsDatacenters?: boolean
+  /** A call without it is refused: it comes from an SDK that is too old. */
+  readonly knowsDatacenters: true
   /** The caller's datacenter, followed by those that it may fail over to. */
   readonly datacenters?: readonly string[]
   /** Makes the node ask the Raft leader for the latest epoch, and wait briefly for that map. */

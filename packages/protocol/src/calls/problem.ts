@@ -4,7 +4,6 @@ export type ProblemKind =
   | 'disk-slow'
   | 'processor-slow'
   | 'link-slow'
-  | 'node-slow'
   | 'disk-full'
   | 'data-damaged'
   | 'node-down'

@@ -380,13 +380,6 @@ export function cellWithoutValue(cell: Buffer, at: number): Buffer {
   return copy
 }
 
-/** Relabels Redis data types as plain bytes in these cells, for clients that do not know them. */
-export function withoutDataTypes(cells: Buffer, from: number, to: number): void {
-  for (let at = from; at < to; at += cellSize(cells, at)) {
-    if (cellKind(cells, at) === ValueKind.dataType) cells[at + KIND_AT] = ValueKind.bytes
-  }
-}
-
 /** Corrects a cell's header after the caller has dropped everything behind the key. */
 export function becomeKeyOnly(cell: Buffer, at: number, size: number): void {
   setCellSize(cell, at, size)

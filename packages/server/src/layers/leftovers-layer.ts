@@ -20,7 +20,6 @@ export function leftoversLayer(host: LayerHost): Layer<LeftoverWatch> {
   return {
     service: leftovers,
     provides: {
-      requireNoLeftovers: () => leftovers.requireNone(),
       leftoverFindings: () => leftovers.findings(),
     },
     jobs: [everySecond((nowMs) => leftovers.tick(nowMs))],

@@ -5,10 +5,7 @@ export interface ClockReading {
   readonly stampTimeMs: number
 }
 
-/**
- * Parses the clocks in a peer's message. Undefined if it has none. Nodes of an earlier release have
- * no stamp time, and check stamps by their wall clocks.
- */
+/** Parses the clocks in a peer's message, which omits a stamp time equal to the wall clock. */
 export function parseClocks(message: unknown): ClockReading | undefined {
   const { wallMs, stampTimeMs = wallMs } = (message ?? {}) as Partial<ClockReading>
   if (!Number.isFinite(wallMs) || !Number.isFinite(stampTimeMs)) return undefined

@@ -227,8 +227,7 @@ export class Acceptor {
     return new NativeInboundConnection(connection, this.options, this.ports, {
       welcome: (hello, login) => {
         // TLS may have become required since the HELLO.
-        if (this.ports.tls?.refuses(connection) === true)
-          throw nativeRefusal(hello.knowsTls === true)
+        if (this.ports.tls?.refuses(connection) === true) throw nativeRefusal()
         this.dispensable.delete(visitor)
         if (hello.role !== 'peer' && !this.admitClient(visitor)) throw this.tooMany()
         return this.owner.welcome(hello, login)

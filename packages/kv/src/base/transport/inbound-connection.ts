@@ -81,8 +81,6 @@ export class NativeInboundConnection implements InboundConnection, LinkOwner {
   private readonly link: Link
   private readonly handshake: AcceptorHandshake
   private preambleBytes = 0
-  private knowsLeaving = false
-  private knowsTls = false
   /** After a wrong proof, messages are ignored until the refusal is due. */
   private isRefused = false
   /** Set if the caller is another node. */
@@ -135,11 +133,12 @@ export class NativeInboundConnection implements InboundConnection, LinkOwner {
   }
 
   retire(): void {
-    if (this.knowsLeaving) this.link.send(MessageType.LEAVING, Buffer.alloc(0))
+    if (this.successor !== undefined && this.peerAddress === undefined)
+      this.link.send(MessageType.LEAVING, Buffer.alloc(0))
   }
 
   dismiss(): void {
-    this.leave(nativeRefusal(this.knowsTls))
+    this.leave(nativeRefusal())
   }
 
   distrust(problem: string): void {
@@ -192,9 +191,7 @@ export class NativeInboundConnection implements InboundConnection, LinkOwner {
 
   private onHello(message: unknown): void {
     const challenge = this.handshake.onHello(message)
-    if (this.ports.tls?.refuses(this.connection) === true) {
-      throw nativeRefusal((message as Hello).knowsTls === true)
-    }
+    if (this.ports.tls?.refuses(this.connection) === true) throw nativeRefusal()
     this.link.sendPacked(MessageType.CHALLENGE, challenge)
   }
 
@@ -238,8 +235,6 @@ export class NativeInboundConnection implements InboundConnection, LinkOwner {
     link.reader.maxPayloadBytes = valueBytes + FRAME_OVERHEAD_BYTES
     link.sendPacked(MessageType.WELCOME, welcome)
     const successor = this.owner.adopt(link, hello, login)
-    this.knowsLeaving = hello.knowsLeaving === true
-    this.knowsTls = hello.knowsTls === true
     if (hello.role === 'peer') this.peerAddress = hello.address
     this.successor = successor
     link.owner = {

@@ -423,8 +423,8 @@ export class PeerLink implements LinkOwner {
     const { tls } = this.ports
     if (tls === undefined || !(tls.isRequiredOfPeers || this.hasHadTls)) return undefined
     const [reason, advice] = tls.isRequiredOfPeers
-      ? ['which this node requires', 'Upgrade that node, and start it without --tls off.']
-      : ['although it had before', 'If that node was downgraded on purpose, restart this one.']
+      ? ['which this node requires', 'Start that node without --tls off.']
+      : ['although it had before', 'If that node was given --tls off on purpose, restart this one.']
     return new CassioError('CASSIO_TLS_REQUIRED', `${this.name} has no TLS, ${reason}`, { advice })
   }
 

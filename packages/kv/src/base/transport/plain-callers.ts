@@ -12,12 +12,9 @@ export const REDIS_REFUSAL =
   `ERR CASSIO_TLS_REQUIRED ${REQUIRED}: use rediss://, or redis-cli --tls --cacert ca.crt ` +
   '(cassio cert ca prints that file)'
 
-/** @param knowsCode False if the caller is too old to decode CASSIO_TLS_REQUIRED. */
-export function nativeRefusal(knowsCode: boolean): CassioError {
-  const advice =
-    "Use a version of Cassiopeia that has TLS, and do not turn it off. Without a secret, add the client option 'tls'."
-  const code = knowsCode ? 'CASSIO_TLS_REQUIRED' : 'CASSIO_UNAUTHORIZED'
-  return new CassioError(code, REQUIRED, { advice })
+export function nativeRefusal(): CassioError {
+  const advice = "Do not turn TLS off. Without a secret, add the client option 'tls'."
+  return new CassioError('CASSIO_TLS_REQUIRED', REQUIRED, { advice })
 }
 
 export function cqlRefusal(): CassioError {

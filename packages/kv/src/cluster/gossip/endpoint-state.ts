@@ -12,13 +12,6 @@ export interface EndpointState {
   readonly readOnly?: boolean
 }
 
-/** Identifies a version of an endpoint state, without its contents. */
-export type Digest = readonly [id: string, generation: number, version: number]
-
-export function digestOf(state: EndpointState): Digest {
-  return [state.id, state.generation, state.version]
-}
-
 export function isNewer(
   a: { generation: number; version: number },
   b: { generation: number; version: number },
@@ -29,11 +22,6 @@ export function isNewer(
 /** Parses states from another node. Malformed ones are left out. */
 export function parseStates(states: unknown): EndpointState[] {
   return Array.isArray(states) ? states.filter(isEndpointState) : []
-}
-
-/** Parses digests from another node. Malformed ones are left out. */
-export function parseDigests(digests: unknown): Digest[] {
-  return Array.isArray(digests) ? digests.filter(isDigest) : []
 }
 
 function isEndpointState(state: Partial<EndpointState> | null): boolean {
@@ -57,13 +45,4 @@ const LOAD_FIELDS = [
 
 function isLoad(load: Partial<NodeLoad> | undefined): boolean {
   return LOAD_FIELDS.every((field) => Number.isSafeInteger(load?.[field]))
-}
-
-function isDigest(digest: unknown): boolean {
-  return (
-    Array.isArray(digest) &&
-    typeof digest[0] === 'string' &&
-    Number.isSafeInteger(digest[1]) &&
-    Number.isSafeInteger(digest[2])
-  )
 }

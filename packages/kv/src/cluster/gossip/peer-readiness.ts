@@ -20,8 +20,8 @@ type UsesSeat = (seat: number) => boolean
  * requests through a third.
  */
 export class PeerReadiness {
-  /** By node id: which members that node uses; undefined if its release does not report that. */
-  private readonly reported = new Map<string, UsesSeat | undefined>()
+  /** By node id: which members that node uses. */
+  private readonly reported = new Map<string, UsesSeat>()
   private wasComplete = false
   private untilMs = Number.POSITIVE_INFINITY
 
@@ -30,9 +30,9 @@ export class PeerReadiness {
     this.untilMs = Math.min(this.untilMs, nowMs + PATIENCE_MS)
   }
 
-  /** Handles a heartbeat. @param uses The seats that its sender uses, if it reports them. */
-  onReport(nodeId: string, uses: readonly unknown[] | UsesSeat | undefined): void {
-    this.reported.set(nodeId, typeof uses === 'object' ? (seat) => uses.includes(seat) : uses)
+  /** Handles a heartbeat. @param uses The seats that its sender uses. */
+  onReport(nodeId: string, uses: UsesSeat): void {
+    this.reported.set(nodeId, uses)
   }
 
   /** Why this node is not ready; undefined once all nodes use each other, or the wait is over. */
@@ -52,7 +52,7 @@ export class PeerReadiness {
     const isLiveToOthers = (seat: number) => [...live].some((each) => uses(each)?.(seat))
     const isDone = (seat: number) => {
       if (!live.has(seat)) return !isLiveToOthers(seat)
-      return this.reported.has(view.map.seats[seat]!) && uses(seat)?.(ownIndex) !== false
+      return uses(seat)?.(ownIndex) === true
     }
     return everyone.filter((seat) => seat !== ownIndex && !isDone(seat)).length
   }

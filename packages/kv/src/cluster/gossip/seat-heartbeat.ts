@@ -3,7 +3,7 @@ import type { GossipCore } from './gossip-core'
 import { type SeatCounters, seatsIn } from './seat-counters'
 import { withKnownShares } from './unchanged-shares'
 
-/** The heartbeat of clusters at `FeatureLevel.seatGossip` or above. It gets no answer. */
+/** The content of a GOSSIP message. A node without a cluster map has no counters to send. */
 export interface SeatHeartbeat {
   /** A heartbeat counter for each seat (a member's number in the cluster map). */
   readonly counters: Uint8Array
@@ -13,12 +13,12 @@ export interface SeatHeartbeat {
   readonly states?: readonly EndpointState[]
 }
 
-/** @returns undefined for gossip of another kind. Malformed parts are left out. */
-export function parseSeatHeartbeat(message: unknown): Required<SeatHeartbeat> | undefined {
+/** Missing and malformed parts count as empty. */
+export function parseSeatHeartbeat(message: unknown): Required<SeatHeartbeat> {
   const { counters, unused, states } = (message ?? {}) as Readonly<Record<string, unknown>>
-  if (!(counters instanceof Uint8Array)) return undefined
   const seats = Array.isArray(unused) ? unused.filter(Number.isInteger) : []
-  return { counters, unused: seats, states: parseStates(states) }
+  const bytes = counters instanceof Uint8Array ? counters : Buffer.alloc(0)
+  return { counters: bytes, unused: seats, states: parseStates(states) }
 }
 
 /** Returns a test of whether the heartbeat's sender sends requests to the member in a seat. */

@@ -104,7 +104,7 @@ export class NodeHealth {
     const ofKeys = [...this.parts.bucket().findings(nowMs), ...this.parts.leftovers()]
     this.own.update(
       [
-        ...slowNodes.findings.filter(({ kind }) => kind !== 'node-slow'),
+        ...slowNodes.findings,
         ...ofNode,
         ...this.parts.selfRepair.findings(address),
         ...(view ? this.standstills(view, stats.damages.length, nowMs) : []),
@@ -143,7 +143,6 @@ export class NodeHealth {
     this.cluster.update(
       [
         ...findClusterProblems(state),
-        ...slowNodes.findings.filter(({ kind }) => kind === 'node-slow'),
         ...ofKeyspaces,
         ...this.majoritiesOf(view.map),
         ...this.joining(nowMs),

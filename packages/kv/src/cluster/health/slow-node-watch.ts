@@ -23,7 +23,7 @@ export class SlowNodeWatch {
   private readonly disk = new RecentDelays()
   private readonly ping = new RecentDelays()
   private starvedMs = Number.NEGATIVE_INFINITY
-  /** When each finding was first made, by its kind and node. */
+  /** When each finding was first made. */
   private foundMs = new Map<string, number>()
 
   constructor(private readonly gossip: Pick<GossipCore, 'stateOf' | 'arrivedMs'>) {}
@@ -46,13 +46,11 @@ export class SlowNodeWatch {
       peers: (near.length > 0 ? near : all).flatMap(
         (peer) => (peer.isCurrent && peer.delays) || [],
       ),
-      earlier: near.filter(({ delays }) => delays === undefined),
-      isReported: (kind, node) => this.findings.some((f) => f.kind === kind && f.node === node),
+      isReported: (kind) => this.findings.some((each) => each.kind === kind),
     })
     if (found.some(({ kind }) => kind === 'processor-slow')) this.starvedMs = nowMs
-    const nameOf = ({ kind, node }: Finding) => `${kind} ${node}`
-    this.foundMs = new Map(found.map(nameOf).map((name) => [name, this.foundMs.get(name) ?? nowMs]))
-    this.findings = found.filter((each) => nowMs - this.foundMs.get(nameOf(each))! >= CONFIRMED_MS)
+    this.foundMs = new Map(found.map(({ kind }) => [kind, this.foundMs.get(kind) ?? nowMs]))
+    this.findings = found.filter(({ kind }) => nowMs - this.foundMs.get(kind)! >= CONFIRMED_MS)
   }
 
   /** Whether a slow processor may have caused the store's `slowestSyncMs`. */
@@ -66,13 +64,11 @@ export class SlowNodeWatch {
       (seat) => view.peers[seat]?.open && view.isLive(seat) && !view.isOnOwnMachine(seat),
     )
     const all = seats.map((seat) => {
-      const { id, address, datacenter } = view.memberAt(seat)!
-      const { latestMs, recurringMs } = view.peers[seat]!.roundTrips
+      const { id, datacenter } = view.memberAt(seat)!
+      const { latestMs } = view.peers[seat]!.roundTrips
       return {
-        address,
         datacenter,
         latestMs,
-        pingMs: Math.ceil(recurringMs),
         delays: this.gossip.stateOf(id)?.load.delays,
         isCurrent: nowMs - this.gossip.arrivedMs(id) <= CURRENT_MS,
       }

@@ -6,8 +6,7 @@
  * peers. So a cluster whose nodes are all busy, or all have slow disks, has no slow node.
  *
  * Each node judges itself, and reports the result as its own problem. So all nodes give the same
- * answer, also those of earlier releases. A round trip is the same from both ends, so a node's
- * pings show how its peers find it.
+ * answer. A round trip is the same from both ends, so a node's pings show how its peers find it.
  *
  * Rejected: to judge by the time that requests take. A slow node gets few reads, an idle one gets
  * none, and that time does not show the cause.
@@ -27,10 +26,8 @@ export interface Comparison {
   readonly own: NodeDelays
   /** The delays that the node's peers have reported. */
   readonly peers: readonly NodeDelays[]
-  /** The round trips to peers that report no delays, because they run an earlier release. */
-  readonly earlier: readonly { readonly address: string; readonly pingMs: number }[]
   /** Whether this problem is being reported. It then lasts down to half of the limits. */
-  readonly isReported: (kind: ProblemKind, node: string) => boolean
+  readonly isReported: (kind: ProblemKind) => boolean
 }
 
 const CAUSES = [
@@ -58,10 +55,10 @@ const CAUSES = [
   },
 ] as const
 
-/** Finds what is slow in this node, and the slow peers that cannot judge themselves. */
-export function findSlowNodes({ address, own, peers, earlier, isReported }: Comparison): Finding[] {
-  const isSlow = (kind: ProblemKind, node: string, ms: number, usualMs: number) => {
-    const share = isReported(kind, node) ? 1 / 2 : 1
+/** Finds what is slow in this node. */
+export function findSlowNodes({ address, own, peers, isReported }: Comparison): Finding[] {
+  const isSlow = (kind: ProblemKind, ms: number, usualMs: number) => {
+    const share = isReported(kind) ? 1 / 2 : 1
     return ms >= share * SLOW_FACTOR * usualMs && ms - usualMs >= share * SLOW_MS
   }
   const findings: Finding[] = []
@@ -70,20 +67,8 @@ export function findSlowNodes({ address, own, peers, earlier, isReported }: Comp
     const [ms = 0, usualMs] = [own[delay], usualOf(peers, delay)]
     // A late event loop also sees the answers of the disk and of the network late.
     const isDueToLoop = delay !== 'loopMs' && ms - usualMs <= TURNS * loopExcessMs
-    if (isDueToLoop || !isSlow(kind, address, ms, usualMs)) continue
+    if (isDueToLoop || !isSlow(kind, ms, usualMs)) continue
     findings.push({ kind, node: address, message: `${what} ${beside(ms, usualMs)}`, advice })
-  }
-  const usualMs = own.pingMs ?? Number.POSITIVE_INFINITY
-  for (const { address: node, pingMs } of earlier) {
-    if (!isSlow('node-slow', node, pingMs, usualMs)) continue
-    const what = 'its network link or its processor is slow: a round trip takes'
-    const advice = 'Check it with ping and top. Once it is upgraded, it reports the cause.'
-    findings.push({
-      kind: 'node-slow',
-      node,
-      message: `${what} ${beside(pingMs, usualMs)}`,
-      advice,
-    })
   }
   return findings
 }

@@ -9,7 +9,7 @@ import {
 import type { CellStore } from '@cassiopeia/storage'
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { ClusterView } from '../topology/cluster-view'
-import { LevelCore, type LevelRequest, reservesKeys } from '../topology/feature-level-core'
+import { LevelCore, type LevelRequest } from '../topology/feature-level-core'
 import type { Membership } from '../topology/membership'
 import { PeerInterface } from '../topology/peer-interface'
 import type { EditQueue } from './edit-queue'
@@ -18,8 +18,6 @@ import type { EditQueue } from './edit-queue'
 export interface LevelPeer {
   /** Stores the feature level in the member's manifest. @returns the level now stored. */
   store(call: { readonly level: number }): Promise<number>
-  /** @throws CassioError CASSIO_REFUSED if the member has keys with a newly reserved prefix. */
-  check(call: { readonly level: number }): Promise<null>
 }
 
 /** Enough for a member to write and sync its manifest, even behind another such write. */
@@ -32,11 +30,6 @@ export const LEVEL_PEERS = new PeerInterface<LevelPeer>({
     isCall: ({ level }) => isFeatureLevel(level),
     isAnswer: isFeatureLevel,
   },
-  check: {
-    method: 'feature-level-check',
-    timeoutMs: TIMEOUT_MS,
-    isCall: ({ level }) => isFeatureLevel(level),
-  },
 })
 
 export interface LevelRaiserParts {
@@ -45,22 +38,14 @@ export interface LevelRaiserParts {
   readonly store: Pick<CellStore, 'featureLevel'>
   readonly queue: EditQueue
   readonly logger: Logger
-  /** @throws CassioError CASSIO_REFUSED if this node holds keys with a reserved prefix. */
-  readonly requireNoLeftovers: () => Promise<void>
 }
 
 /**
  * Raises the cluster's feature level: performs the steps that `LevelCore` decides, both on the Raft
  * leader and on each member.
- *
- * Some levels reserve key prefixes for internal use. Before such a level is stored, all members
- * check that they hold no keys with these prefixes. The check is a separate step, because a member
- * that has stored the level cannot go back to a release that can read those keys.
  */
 export class LevelRaiser implements LevelPeer {
   private readonly core = new LevelCore()
-  /** The ids of the members when the present attempt began. */
-  private membersBefore: readonly string[] = []
   /** By member: the error code of its last failure, so that repeated attempts log it once. */
   private readonly failures = new Map<string, string>()
 
@@ -70,24 +55,12 @@ export class LevelRaiser implements LevelPeer {
   tick(): void {
     const { changes, features } = this.parts.membership
     const request = this.core.begin(changes.authority.map!, features.announced)
-    if (request === undefined) return
-    this.membersBefore = changes.authority.map!.members.map(({ id }) => id)
-    const level = featureLevelOf(changes.authority.map)
-    if (reservesKeys(level, request.level)) void this.checkAll(request)
-    else this.askAll(request)
+    if (request !== undefined) this.askAll(request)
   }
 
   async store({ level }: { readonly level: number }): Promise<number> {
-    // A leader of release 0.4.0 does not call `check` first.
-    if (reservesKeys(this.parts.store.featureLevel, level)) await this.check({ level })
     await this.parts.membership.storeLevel(level)
     return this.parts.store.featureLevel
-  }
-
-  async check({ level }: { readonly level: number }): Promise<null> {
-    const { store, requireNoLeftovers } = this.parts
-    if (reservesKeys(store.featureLevel, level)) await requireNoLeftovers()
-    return null
   }
 
   /**
@@ -111,37 +84,17 @@ export class LevelRaiser implements LevelPeer {
       return level
     } catch (error) {
       const { code } = error as CassioError
-      if (code === 'CASSIO_DISK_FULL' || code === 'CASSIO_REFUSED') return known
+      if (code === 'CASSIO_DISK_FULL') return known
       throw error
     }
   }
 
-  private async checkAll(request: LevelRequest): Promise<void> {
-    const { level, members } = request
-    const check = async (id: string): Promise<boolean> => {
-      try {
-        await this.memberWith(id).check({ level })
-      } catch (error) {
-        // Older nodes refuse `check`, and that counts as passing. They either do not know the call,
-        // or (in release 0.4.0) refuse it because the call carries no epoch.
-        const { code } = error as CassioError
-        if (code === 'CASSIO_INVALID' || code === 'CASSIO_STALE_MAP') return true
-        this.onFailed(id, level, error as Error)
-        return false
-      }
-      return true
-    }
-    if ((await Promise.all(members.map(check))).every(Boolean)) this.askAll(request)
-    else for (const id of members) this.core.onAnswer(id, undefined)
-  }
-
   private askAll({ level, members }: LevelRequest): void {
-    const { membersBefore } = this
     for (const id of members) {
       void this.ask(id, level)
         .catch((error: Error) => this.onFailed(id, level, error))
         .then((stored) => this.core.onAnswer(id, stored))
-        .then((change) => change && this.propose(change, membersBefore))
+        .then((change) => change && this.propose(change, members))
     }
   }
 

@@ -46,7 +46,7 @@ export class PeerCertificates implements CheckingPeers {
   async refusersOf(chainText: string): Promise<readonly string[]> {
     const { parts } = this
     const links = parts.membership.peers.filter(({ isUsable }) => isUsable)
-    // An error counts as consent, because nodes of earlier releases do not know the call.
+    // A peer that does not answer must not hold up a renewal, so an error counts as consent.
     const ask = (peer: PeerLink) =>
       parts.calls.call(peer, 'knows-ca', { chainText }, ANSWER_MS).catch(() => true)
     const answers = await Promise.all(links.map(ask))

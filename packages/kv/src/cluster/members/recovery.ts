@@ -236,7 +236,7 @@ export class VoterRecovery {
     this.unconfirmed ??= { view, sinceMs: time.nowMs }
     const hasChanged = membership.latest !== this.unconfirmed.view.map
     if (hasChanged || isMost(epochs.filter((each) => each === view.map.epoch))) return 'works'
-    // Voters of earlier releases do not know the call, and may have a leader.
+    // The voters that have not answered may have a leader.
     if (!isMost(epochs.filter((each) => each !== undefined))) return 'works'
     return time.nowMs < this.unconfirmed.sinceMs + ELECTION_MS ? 'unknown' : 'none'
   }

@@ -30,10 +30,7 @@ export interface ConfirmParts {
   readonly calls: Pick<PeerCalls, 'call'>
 }
 
-/**
- * Resolves to true if the view's map was the newest when this function was called. Voters of
- * earlier releases do not know the call, and so never confirm.
- */
+/** Resolves to true if the view's map was the newest when this function was called. */
 export function confirmMap(
   view: ClusterView,
   { authority, calls }: ConfirmParts,

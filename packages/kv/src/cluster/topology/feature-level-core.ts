@@ -1,6 +1,5 @@
 import {
   type ClusterMap,
-  FeatureLevel,
   featureLevelOf,
   invariant,
   type LevelBlocker,
@@ -75,11 +74,6 @@ interface Attempt {
   readonly level: number
   readonly waiting: Set<string>
   hasFailed: boolean
-}
-
-/** Whether a rise between these levels reserves key prefixes that were free up to 0.3.0. */
-export function reservesKeys(from: number, to: number): boolean {
-  return from < FeatureLevel.keyspaces && to >= FeatureLevel.colocatedKeys && from < to
 }
 
 /** The members that keep a map from reaching a level; none if it has the level. */

@@ -1,5 +1,4 @@
 import {
-  featureLevelOf,
   isFeatureLevel,
   LANE_COUNTS,
   type Labels,
@@ -13,8 +12,8 @@ export interface Founder {
   readonly rack: string
   readonly datacenter: string
   readonly weight: number
-  /** The lowest feature level that it has seen any founder announce. Absent if that is 0. */
-  readonly featureLevel?: number
+  /** The lowest feature level that it has seen any founder announce. */
+  readonly featureLevel: number
   /** Set if it is lane 0 of its machine: the number of lanes. */
   readonly cores?: number | undefined
   readonly labels?: Labels | undefined
@@ -23,11 +22,10 @@ export interface Founder {
 /** One founding member's view: each founder's description (`encodeFounder`), by address. */
 export type FoundingView = Readonly<Record<string, string>>
 
-/** Releases before 0.3.0 ignore a description with a `featureLevel`, so they never found. */
 export function encodeFounder(founder: Founder): string {
   const { id, rack, datacenter, weight, featureLevel, cores, labels } = founder
-  const later = cores || labels ? [featureLevel, cores] : featureLevel ? [featureLevel] : []
-  return JSON.stringify([id, rack, datacenter, weight, ...later, ...(labels ? [labels] : [])])
+  const optional = labels ? [cores, labels] : cores ? [cores] : []
+  return JSON.stringify([id, rack, datacenter, weight, featureLevel, ...optional])
 }
 
 /** @throws Error when the text does not describe a founding member. */
@@ -35,13 +33,14 @@ export function decodeFounder(text: string): Founder {
   const fields = JSON.parse(text) as [string, string, string, number, unknown, number, Labels]
   const [id, rack, datacenter, weight, featureLevel, cores, labels] = fields
   const named = [id, rack, datacenter].every((each) => typeof each === 'string' && each !== '')
-  if (!named || !Number.isInteger(weight) || weight < 1) throw new Error('not a founder')
+  const isWeight = Number.isInteger(weight) && weight >= 1
+  if (!named || !isWeight || !isFeatureLevel(featureLevel)) throw new Error('not a founder')
   return {
     id,
     rack,
     datacenter,
     weight,
-    ...(isFeatureLevel(featureLevel) && { featureLevel }),
+    featureLevel,
     ...(LANE_COUNTS.includes(cores) && { cores }),
     ...(labelsViolation(labels) === undefined && { labels }),
   }
@@ -59,13 +58,13 @@ function isFounder(text: unknown): text is string {
 /** Whether two descriptions differ only in that the second has a lower feature level. */
 function isLowered(before: string, after: string): boolean {
   const [was, is] = [decodeFounder(before), decodeFounder(after)]
-  const featureLevel = featureLevelOf(is)
-  return featureLevel < featureLevelOf(was) && encodeFounder({ ...was, featureLevel }) === after
+  const { featureLevel } = is
+  return featureLevel < was.featureLevel && encodeFounder({ ...was, featureLevel }) === after
 }
 
 /** The body of a FOUNDING message from a founder that has no map yet. */
 export interface FoundingMessage {
-  /** The sender's own description, or its complete view. */
+  /** The sender's own description, once it has one. */
   readonly view: FoundingView
   /** The hash of the sender's view, once that is complete. */
   readonly digest?: string
@@ -90,7 +89,7 @@ export interface FoundingMessage {
  * cluster. A second map would need every founder to report a lower level. But this founder reports
  * no other view afterwards. Nor did it report a lower level before, because its level never rises.
  *
- * Rejected: founding at level 0 and raising the level afterwards, because every new cluster would
+ * Rejected: founding at the lowest level and raising the level afterwards, because every new cluster would
  * wait for an election first. Also rejected: sending the view whenever it changes, which takes N³
  * messages. Pure.
  */
@@ -123,7 +122,7 @@ export class FoundingCore {
   describe(own: Founder | undefined): boolean {
     if (own === undefined && this.isComplete) return false
     this.own = own
-    if (own !== undefined) this.lowestLevel = Math.min(this.lowestLevel, featureLevelOf(own))
+    if (own !== undefined) this.lowestLevel = Math.min(this.lowestLevel, own.featureLevel)
     const text = own && encodeFounder({ ...own, featureLevel: this.lowestLevel })
     const hasChanged = this.set(this.ownAddress, text)
     if (hasChanged) this.version += 1
@@ -138,11 +137,11 @@ export class FoundingCore {
     if (typeof view !== 'object' || view === null) return false
     if (from === this.ownAddress || !this.addresses.includes(from)) return false
     const theirs = view as Partial<FoundingView>
-    this.digests.set(from, typeof digest === 'string' ? digest : this.digestOf(theirs))
+    this.digests.set(from, typeof digest === 'string' ? digest : undefined)
     const itself = isFounder(theirs[from]) ? theirs[from] : undefined
     if (!this.set(from, itself)) return false
     if (itself !== undefined) {
-      this.lowestLevel = Math.min(this.lowestLevel, featureLevelOf(decodeFounder(itself)))
+      this.lowestLevel = Math.min(this.lowestLevel, decodeFounder(itself).featureLevel)
       this.describe(this.own)
     }
     return true
@@ -155,7 +154,7 @@ export class FoundingCore {
     if (text === undefined) this.founders.delete(address)
     else this.founders.set(address, text)
     if (this.isComplete) {
-      this.digests.set(this.ownAddress, this.digestOf(this.view()))
+      this.digests.set(this.ownAddress, this.digest())
       this.version += 1
     }
     return true
@@ -165,20 +164,17 @@ export class FoundingCore {
     return this.founders.size === this.addresses.length
   }
 
-  /** @returns undefined unless the view is complete. */
-  private digestOf(view: Partial<FoundingView>): string | undefined {
-    if (!this.addresses.every((address) => typeof view[address] === 'string')) return undefined
-    return sha256Hex(JSON.stringify(this.addresses.map((address) => view[address])))
+  /** The hash of the complete view. */
+  private digest(): string {
+    return sha256Hex(JSON.stringify(this.addresses.map((address) => this.founders.get(address))))
   }
 
   view(): FoundingView {
     return Object.fromEntries(this.founders)
   }
 
-  /** @param readsDigest False for a receiver of an earlier release, which needs the whole view. */
-  message(readsDigest: boolean): FoundingMessage {
+  message(): FoundingMessage {
     const digest = this.digests.get(this.ownAddress)
-    if (digest !== undefined && !readsDigest) return { view: this.view() }
     const own = this.founders.get(this.ownAddress)
     const view = own === undefined ? {} : { [this.ownAddress]: own }
     return digest === undefined ? { view } : { view, digest }

@@ -119,7 +119,6 @@ export class Joining implements PeerLinkOwner {
    * @throws CassioError CASSIO_FOUNDING_MISMATCH if the cluster is too old for this release.
    */
   async find(): Promise<{ readonly map: ClusterMap; readonly host: string }> {
-    // Without `knowsDatacenters`, the answer has only the members of one datacenter.
     const params: MapParams = { knowsDatacenters: true, datacenters: [this.settings.datacenter] }
     const read = (given: unknown, link: PeerLink) => {
       const full = (given instanceof Uint8Array ? { map: given } : given) as FullMapAnswer | null

@@ -41,7 +41,7 @@ export interface Requester {
    * If set, a write that still lacks answers at its deadline goes on waiting for them. The callback
    * gets the timeout error at the deadline. `onWritten` or `onFailed` follows later.
    */
-  readonly onOverdue?: ((token: CallToken, error: CassioError) => void) | undefined
+  onOverdue?(token: CallToken, error: CassioError): void
   /**
    * Whether the client has given up on its requests. It may have made newer writes through another
    * node since, so its writes get no higher stamp any more.

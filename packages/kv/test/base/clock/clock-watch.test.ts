@@ -131,7 +131,7 @@ describe('clock watch', () => {
     expect(lookUp).not.toHaveBeenCalled()
   })
 
-  test("clock watch: a peer's clock readings: accepted whole or not at all; older nodes send one", () => {
+  test("clock watch: a peer's clock readings: accepted whole or not at all; one may stand for both", () => {
     expect(parseClocks({ wallMs: 5 })).toEqual({ wallMs: 5, stampTimeMs: 5 })
     expect(parseClocks({ wallMs: 5, stampTimeMs: 9 })).toEqual({ wallMs: 5, stampTimeMs: 9 })
     const unsound = [null, 'x', {}, { wallMs: '5' }, { wallMs: Number.NaN }]

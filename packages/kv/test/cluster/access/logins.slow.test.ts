@@ -117,18 +117,6 @@ describe('logins', () => {
       { nodes: 1 },
     ))
 
-  it('logins: level 0, and the leader has never seen a member: the first user is refused', () =>
-    withAccess(
-      async (world, cluster) => {
-        for (const index of [0, 1, 2]) cluster.kill(index)
-        for (const index of [0, 1]) await cluster.run(cluster.restart(index))
-        const error = await failure(world.add('ryan'))
-        expect(error.code).toBe('CASSIO_REFUSED')
-        expect(error.message).toContain(cluster.contactPoints[2])
-      },
-      { node: { featureLevelMax: 0 } },
-    ))
-
   it('tokens: narrowed, expired, revoked by id and by user: each affects only its tokens', () =>
     withAccess(async (world, cluster) => {
       await world.add('ryan', grant('write', 'a/'), grant('users'))

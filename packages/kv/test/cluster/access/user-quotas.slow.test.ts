@@ -238,17 +238,16 @@ describe('user quotas', () => {
       expect(String(mirror.get('k'))).toBe('270')
     }, ONE))
 
-  it('limits: feature level 0, or a number that is no limit: refused, and the map stays as it was', () =>
+  it('limits: a number that is no limit: refused, and the map stays as it was', () =>
     withAccess(
       async (world) => {
         const add = (limits: UserLimits) =>
           failure(world.edit({ do: 'add-user', name: 'ann', rules: [limit(limits)] }))
-        expect((await add({ connections: 1 })).message).toMatch(/level 1 is needed for limits/)
         for (const connections of [-1, 0.5, 1e10, Number.NaN, '1' as never]) {
           expect((await add({ connections })).code).toBe('CASSIO_INVALID')
         }
         expect(world.cluster.node(0).access.directory.access.users).toEqual([])
       },
-      { nodes: 1, node: { featureLevelMax: 0 } },
+      { nodes: 1 },
     ))
 })

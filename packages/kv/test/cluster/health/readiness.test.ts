@@ -2,10 +2,10 @@ import type { ClusterMap } from '@cassiopeia/protocol'
 import { replacementReason } from '../../../src/cluster/health/readiness'
 import { ClusterView } from '../../../src/cluster/topology/cluster-view'
 import { applyChange } from '../../../src/cluster/topology/map-change'
-import { begin, nodes, settle, upgraded } from '../members/plan/plan-support'
+import { begin, nodes, settle } from '../members/plan/plan-support'
 import { foundMap, joined, makeMember } from '../members/support'
 
-const founded = joined(upgraded(foundMap(nodes('a', 'east'), 1)), ...nodes('xy', 'west'))
+const founded = joined(foundMap(nodes('a', 'east'), 1), ...nodes('xy', 'west'))
 const two = settle(begin(founded, { add: ['west'], factors: { west: 2 }, home: ['east'] }))
 const old = makeMember('x')
 const empty = makeMember('n', { address: old.address, datacenter: 'west' })

@@ -7,9 +7,8 @@ const BUSY = { loopMs: 20, diskMs: 60, pingMs: 40 }
 const FAR = { ...QUICK, pingMs: 40 }
 const IDLE = { loopMs: 1, pingMs: 1 }
 
-function find(own: NodeDelays, peers: NodeDelays[], earlierMs: number[] = [], isReported = false) {
-  const earlier = earlierMs.map((pingMs, i) => ({ address: `old${i}`, pingMs }))
-  const state = { address: 'own', own: { ...QUICK, ...own }, peers, earlier }
+function find(own: NodeDelays, peers: NodeDelays[], isReported = false) {
+  const state = { address: 'own', own: { ...QUICK, ...own }, peers }
   return findSlowNodes({ ...state, isReported: () => isReported })
 }
 
@@ -44,17 +43,15 @@ describe('slow nodes', () => {
     [8, true, 1],
     [5, true, 0],
   ])('slow nodes: pings of %i ms, reported before: %s: %i problems', (pingMs, was, count) => {
-    expect(find({ pingMs }, [QUICK, QUICK], [], was)).toHaveLength(count)
+    expect(find({ pingMs }, [QUICK, QUICK], was)).toHaveLength(count)
   })
 
   test.each([
-    ['one is slow', [1, 40], ['old1']],
-    ['two of five are slow', [40, 1, 1, 40], ['old0', 'old3']],
-    ['this node is the slow one', [40, 40], []],
-    ['this node and one more are slow', [40, 40, 40, 80], []],
-  ])('slow nodes: peers of an earlier release: %s', (_name, pingsMs, nodes) => {
-    const found = find({ pingMs: typicalPingMs(pingsMs) }, [], pingsMs)
-    expect(found).toMatchObject(nodes.map((node) => ({ kind: 'node-slow', node })))
+    [[1, 40], 1],
+    [[40, 1, 1, 40], 1],
+    [[40, 40, 1], 40],
+  ])('slow nodes: round trips of %j ms: half of the peers answer in %i', (pingsMs, ms) => {
+    expect(typicalPingMs(pingsMs)).toBe(ms)
   })
 
   test('slow nodes: a delay counts from its fourth sample, until newer ones replace them', () => {

@@ -203,11 +203,4 @@ describe('members by datacenter', () => {
       await cluster.run(cluster.restart(0, { datacenter: 'east' }))
     })
   })
-
-  it('below the feature level: is refused', async () => {
-    await withCluster({ nodes: 1, node: { ...node, featureLevelMax: 4 } }, async (cluster) => {
-      const refusal = await failure(cluster.run(cluster.members.ask('plan', { home: ['dc1'] })))
-      expect(refusal.message).toContain('feature level 5 is needed for datacenters')
-    })
-  })
 })

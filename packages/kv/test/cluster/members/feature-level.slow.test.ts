@@ -1,10 +1,10 @@
 import { Simulation } from '@cassiopeia/env'
-import { FEATURE_LEVEL_MAX, FeatureLevel } from '@cassiopeia/protocol'
+import { FEATURE_LEVEL_MAX, FEATURE_LEVEL_MIN } from '@cassiopeia/protocol'
 import { type SimulatedCluster, startNode } from '@cassiopeia/server'
 import { deepTest } from '../../../../../test/tiers'
 import { connectClient, failure, withCluster } from '../../node/support'
 
-const HELD = { partitionBits: 10, featureLevelMax: 0 }
+const HELD = { partitionBits: 10, featureLevelMax: FEATURE_LEVEL_MIN }
 const FREE = { featureLevelMax: FEATURE_LEVEL_MAX }
 /** An election and both steps take less. */
 const RISE_MS = 8_000
@@ -20,7 +20,7 @@ async function restart(cluster: SimulatedCluster, indexes: readonly number[]): P
 
 function requireLevel(cluster: SimulatedCluster): Promise<void> {
   const { features } = cluster.node(0).context
-  return cluster.run(async () => features.require(FeatureLevel.baseline, 'collections'))
+  return cluster.run(async () => features.require(FEATURE_LEVEL_MAX, 'a feature'))
 }
 
 describe('feature level', () => {
@@ -37,7 +37,7 @@ describe('feature level', () => {
     })
   })
 
-  test('feature level: one founder is limited, and comes last: all found at level 0', async () => {
+  test('feature level: one founder is limited, and comes last: all found at its level', async () => {
     const simulation = new Simulation({ seed: 1 })
     const members = ['1.invalid:9000', '2.invalid:9000', '3.invalid:9000']
     const machines = members.map((_, at) =>
@@ -47,15 +47,15 @@ describe('feature level', () => {
       const options = { listen: members[at]!, members, dataDirectory: '/data', partitionBits: 10 }
       return simulation.run(startNode({ ...options, featureLevelMax, ports }))
     }
-    const nodes = [await start(0, 1), await start(1, 1)]
+    const nodes = [await start(0, FEATURE_LEVEL_MAX), await start(1, FEATURE_LEVEL_MAX)]
     await simulation.advance(5_000)
-    // The others describe themselves at level 1 before it is restarted with the limit.
-    await start(2, 1)
+    // The others describe themselves at the higher level before it is restarted with the limit.
+    await start(2, FEATURE_LEVEL_MAX)
     await simulation.advance(1_000)
     machines[2]!.kill()
-    nodes.push(await start(2, 0, machines[2]!.restart()))
+    nodes.push(await start(2, FEATURE_LEVEL_MIN, machines[2]!.restart()))
     const maps = await simulation.run(Promise.all(nodes.map((node) => node.formed)))
-    expect(maps.map(({ featureLevel }) => featureLevel)).toEqual(Array(3).fill(undefined))
+    expect(maps.map(({ featureLevel }) => featureLevel)).toEqual(Array(3).fill(FEATURE_LEVEL_MIN))
     await simulation.run(Promise.all(nodes.map((node) => node.close())))
   })
 
@@ -67,12 +67,12 @@ describe('feature level', () => {
         await cluster.advance(RISE_MS)
         expect(await cluster.run(client.status(first))).toMatchObject({
           epoch: 1,
-          featureLevel: 0,
+          featureLevel: FEATURE_LEVEL_MIN,
           featureLevelBlockers: [{ address, reason }],
         })
         expect(await failure(requireLevel(cluster))).toMatchObject({
           code: 'CASSIO_REFUSED',
-          message: `feature level 1 is needed for collections, and the cluster has 0: ${address} ${text}`,
+          message: `feature level ${FEATURE_LEVEL_MAX} is needed for a feature, and the cluster has ${FEATURE_LEVEL_MIN}: ${address} ${text}`,
         })
       }
       await restart(cluster, [0, 1])
@@ -93,7 +93,7 @@ describe('feature level', () => {
       const refusal = await failure(cluster.run(cluster.restart(1)))
       expect([refusal.code, refusal.message]).toEqual([
         'CASSIO_CONFIG',
-        `the data in /data has feature level ${FEATURE_LEVEL_MAX}, but featureLevelMax is 0`,
+        `the data in /data has feature level ${FEATURE_LEVEL_MAX}, but featureLevelMax is ${FEATURE_LEVEL_MIN}`,
       ])
     })
   })
@@ -118,7 +118,7 @@ describe('feature level', () => {
         disk.faults.quotaBytes = 0
         await restart(cluster, [2])
         await cluster.advance(2 * RISE_MS)
-        expect(levels(cluster)).toEqual([0, 0, 0])
+        expect(levels(cluster)).toEqual(Array(3).fill(FEATURE_LEVEL_MIN))
         expect((await failure(requireLevel(cluster))).code).toBe('CASSIO_UNAVAILABLE')
         const lines = [0, 1, 2].flatMap((index) => cluster.machine(index).logLines())
         const warnings = lines.filter(({ event }) => event.includes('has not stored'))
@@ -134,7 +134,9 @@ describe('feature level', () => {
     await withCluster({ nodes: 1, node: { partitionBits: 10 } }, async (cluster) => {
       expect(await failure(cluster.run(cluster.startNewcomer(HELD)))).toMatchObject({
         code: 'CASSIO_REFUSED',
-        message: expect.stringContaining('2.invalid:9000 supports only 0: upgrade it'),
+        message: expect.stringContaining(
+          `2.invalid:9000 supports only ${FEATURE_LEVEL_MIN}: upgrade it`,
+        ),
       })
       await restart(cluster, [1])
       expect(levels(cluster)).toEqual([FEATURE_LEVEL_MAX, FEATURE_LEVEL_MAX])
@@ -159,26 +161,9 @@ describe('feature level', () => {
       const { causes } = cluster.node(2).notFormed()
       expect(causes.map(({ code }) => code)).toEqual(Array(2).fill('CASSIO_FOUNDING_MISMATCH'))
       expect(causes[0]!.message).toContain(
-        `has feature level ${FEATURE_LEVEL_MAX}, and 3.invalid:9000 supports only 0`,
+        `has feature level ${FEATURE_LEVEL_MAX}, and 3.invalid:9000 supports only ${FEATURE_LEVEL_MIN}`,
       )
       expect(cluster.node(0).sees(cluster.contactPoints)).toBe(false)
-    })
-  })
-
-  test.each([
-    [0, 'CASSIO_REFUSED'],
-    [1, 'done'],
-  ])('feature level %d: a member was never reached: users and leases: %s', async (max, outcome) => {
-    const node = { partitionBits: 10, featureLevelMax: max, secret: 'the secret of this test' }
-    await withCluster({ nodes: 3, node }, async (cluster) => {
-      for (const index of [0, 1, 2]) cluster.kill(index)
-      await cluster.run(Promise.all([cluster.restart(0), cluster.restart(1)]))
-      await cluster.advance(RISE_MS)
-      const client = await connectClient(cluster, { secret: node.secret })
-      for (const call of [() => client.access.addUser('ryan'), () => client.lease('web')]) {
-        const done = call().then(() => 'done')
-        expect(await cluster.run(done.catch(({ code }) => code))).toBe(outcome)
-      }
     })
   })
 })

@@ -24,20 +24,3 @@ it('labels: a restart replaces them, and they are known while the node is down',
     expect(cluster.node(0).epoch).toBe(epoch)
   })
 })
-
-it('labels: below feature level 8: the map gets them once the level rises', async () => {
-  const node = { partitionBits: 10, labels, featureLevelMax: 7 }
-  await withCluster({ nodes: 1, seed: 1, node }, async (cluster) => {
-    const shown = () =>
-      cluster
-        .node(0)
-        .reports.status()
-        .members.map((each) => each.labels)
-    await cluster.run(cluster.startNewcomer({ featureLevelMax: 8 }))
-    await cluster.advance(3_000)
-    expect(shown()).toEqual([undefined, undefined])
-    await cluster.run(cluster.restart(0, { featureLevelMax: 8 }))
-    await cluster.advance(20_000)
-    expect(shown()).toEqual([labels, labels])
-  })
-})

@@ -1,5 +1,6 @@
 import { sleep } from '@cassiopeia/env'
 import type { MembersAnswer } from '@cassiopeia/protocol'
+import { FEATURE_LEVEL_MAX, FEATURE_LEVEL_MIN } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '@cassiopeia/server'
 import { insideOf } from '../../../../../test/inside'
 import { deepTest } from '../../../../../test/tiers'
@@ -153,14 +154,14 @@ test('leader calls: a removal with loss ends a tombstone hold: earlier plans are
   ))
 
 deepTest('leader calls: refused edits keep the leader busy: the feature level still rises', () => {
-  const node = { secret: SECRET, partitionBits: 10, featureLevelMax: 6 }
+  const node = { secret: SECRET, partitionBits: 10, featureLevelMax: FEATURE_LEVEL_MIN }
   const datacenters = { a: 1, b: 1, c: 1 }
   return withCluster(
     { datacenters, latencyMs: 40, node: { ...node, home: 'a' } },
     async (cluster) => {
       for (const index of [0, 1, 2]) {
         await cluster.advance(10_000)
-        await cluster.run(cluster.restart(index, { featureLevelMax: 7 }))
+        await cluster.run(cluster.restart(index, { featureLevelMax: FEATURE_LEVEL_MAX }))
       }
       const world = new AccessWorld(cluster)
       const edit = { do: 'change-user', name: 'absent', rules: [{ do: 'revoke-tokens' }] }
@@ -175,7 +176,7 @@ deepTest('leader calls: refused edits keep the leader busy: the feature level st
       const { featureLevel } = authorityOf(cluster, 0).map
       isOver = true
       await cluster.run(Promise.all(editing))
-      expect(featureLevel).toBe(7)
+      expect(featureLevel).toBe(FEATURE_LEVEL_MAX)
     },
   )
 })

@@ -1,13 +1,13 @@
 import { deepTest } from '../../../../../test/tiers'
 import { ClusterView } from '../../../src/cluster/topology/cluster-view'
-import { begin, PARTITIONS, upgraded, withKeyspace } from './plan/plan-support'
+import { begin, PARTITIONS, withKeyspace } from './plan/plan-support'
 import { RebalancerWorld } from './rebalance/rebalancer-world'
 import { joined, makeMap, makeMember } from './support'
 
 const ROWS_MOVING_MAX = 256
 
 function growing(keyspaces: number): RebalancerWorld {
-  let map = joined(upgraded(makeMap('abc')), makeMember('d'))
+  let map = joined(makeMap('abc'), makeMember('d'))
   for (let i = 0; i < keyspaces; i += 1) map = withKeyspace(map, `k${i}`, { replicationFactor: 3 })
   return new RebalancerWorld(begin(map, { add: ['d:1'] }), { rowsMovingMax: ROWS_MOVING_MAX })
 }

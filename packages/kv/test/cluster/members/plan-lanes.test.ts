@@ -8,7 +8,7 @@ const [machine, second] = [makeMember('a').id, makeMember('d').id]
 function withLanes(map: ClusterMap, first: Partial<ClusterMember> = {}): ClusterMap {
   const fields = { [machine]: { lane: 0, ...first }, [second]: { lane: 1, machine } }
   const members = map.members.map((member) => ({ ...member, ...fields[member.id] }))
-  return { ...map, members, clusterId: 'one', featureLevel: 8 }
+  return { ...map, members, clusterId: 'one' }
 }
 
 const before = withLanes(makeMap('abc'))
@@ -32,7 +32,6 @@ test.each<[string, number, (StoredLane | undefined)[], object]>([
   ['lane 1 was removed with the only copy', 2, [zero(after), one(shared)], { kept: [1] }],
   ['another cluster', 2, [zero({ ...after, clusterId: 'two' }), one(emptied)], { kept: [1] }],
   ['a draining machine', 2, [zero(withLanes(before, { phase: 'draining' }))], {}],
-  ['a low feature level', 2, [zero({ ...before, featureLevel: 7 })], { lack: 'feature level 8' }],
   [
     'few machines',
     2,

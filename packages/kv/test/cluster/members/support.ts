@@ -1,5 +1,11 @@
 import type { KeyedRandom } from '@cassiopeia/env'
-import type { ClusterMap, ClusterMember, MapChange, ReplicaRow } from '@cassiopeia/protocol'
+import {
+  type ClusterMap,
+  type ClusterMember,
+  FEATURE_LEVEL_MAX,
+  type MapChange,
+  type ReplicaRow,
+} from '@cassiopeia/protocol'
 import type { PlanFacts } from '../../../src/cluster/members/plan/plan-input'
 import { foundCluster } from '../../../src/cluster/topology/found-cluster'
 import { encodeFounder } from '../../../src/cluster/topology/founding-core'
@@ -60,7 +66,8 @@ export function makeMap(names: string, replicationFactor = 3): ClusterMap {
 }
 
 export function foundMap(members: readonly ClusterMember[], replicationFactor: number): ClusterMap {
-  const view = members.map((member) => [member.address, encodeFounder(member)])
+  const featureLevel = FEATURE_LEVEL_MAX
+  const view = members.map((member) => [member.address, encodeFounder({ ...member, featureLevel })])
   return foundCluster(Object.fromEntries(view), { replicationFactor, partitionBits: BITS })
 }
 

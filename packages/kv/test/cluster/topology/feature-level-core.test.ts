@@ -1,4 +1,8 @@
-import type { ClusterMap } from '@cassiopeia/protocol'
+import {
+  type ClusterMap,
+  FEATURE_LEVEL_MAX as MAX,
+  FEATURE_LEVEL_MIN as MIN,
+} from '@cassiopeia/protocol'
 import { joinedMap } from '../../../src/cluster/members/join'
 import {
   type Announced,
@@ -13,7 +17,7 @@ import { joined, makeMap, makeMember } from '../members/support'
 /** What the members a, b and c announce or have stored; undefined for one that does not answer. */
 type Levels = readonly (number | undefined)[]
 
-const FOUNDED = makeMap('abc')
+const FOUNDED = { ...makeMap('abc'), featureLevel: 0 }
 const IDS = FOUNDED.members.map(({ id }) => id)
 const DOWN = undefined
 
@@ -90,27 +94,34 @@ describe('feature level in the map', () => {
     expect(applyChange(mapAt(level), change).featureLevel).toBe(expected)
   })
 
-  test.each<[number, unknown, boolean]>([
-    [0, undefined, true],
-    [1, undefined, false],
-    [1, 0, false],
-    [1, '1', false],
-    [1, 1, true],
-    [1, 7, true],
-  ])('join: level %s, the node announces %p: admitted: %s', (level, featureLevelMax, isIn) => {
-    // A member that asks again is judged like a newcomer.
-    for (const name of ['a', 'd']) {
-      const who = { ...makeMember(name), featureLevelMax: featureLevelMax as number }
-      const join = () => joinedMap(mapAt(level), who, () => false)
-      if (isIn) expect(join).not.toThrow()
-      else expect(join).toThrow(`has feature level 1, and ${name}:1 supports only 0`)
-    }
-  })
+  const TOO_OLD = 'a rolling upgrade starts only from'
+  test.each<[number, unknown, string | undefined]>([
+    [MIN, undefined, TOO_OLD],
+    [MIN, `${MIN}`, TOO_OLD],
+    [MIN, MIN - 1, TOO_OLD],
+    [MIN, MIN, undefined],
+    [MIN, MAX + 1, undefined],
+    [MAX, MIN - 1, TOO_OLD],
+    [MAX, MIN, `has feature level ${MAX}, and NAME:1 supports only ${MIN}`],
+    [MAX, MAX, undefined],
+    [MIN - 1, MIN, TOO_OLD],
+    [MIN - 1, MAX, undefined],
+  ])(
+    'join: level %s, the node announces %p: refused with %p',
+    (level, featureLevelMax, refusal) => {
+      // A member that asks again is judged like a newcomer.
+      for (const name of ['a', 'd']) {
+        const who = { ...makeMember(name), featureLevelMax: featureLevelMax as number }
+        const join = () => joinedMap(mapAt(level), who, () => false)
+        if (refusal === undefined) expect(join).not.toThrow()
+        else expect(join).toThrow(refusal.replace('NAME', name))
+      }
+    },
+  )
 
-  test.each<[Levels, number | undefined]>([
-    [[1, 1, 1], 1],
-    [[2, 1, 2], 1],
-    [[1, 0, 1], undefined],
+  test.each<[Levels, number]>([
+    [[MAX, MAX, MAX], MAX],
+    [[MAX, MIN, MAX], MIN],
   ])('founding: founders have seen the levels %j: the map has %s', (levels, expected) => {
     const view = FOUNDED.members.map((member, at) => {
       return [member.address, encodeFounder({ ...member, featureLevel: levels[at]! })]

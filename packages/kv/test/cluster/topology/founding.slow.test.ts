@@ -13,7 +13,7 @@ const OPTIONS = { replicationFactor: 3, partitionBits: 10 }
 
 function founder(name: string, life = 1) {
   const id = `${name.charCodeAt(0).toString(16).repeat(4)}-${life}000-4000-8000-000000000000`
-  return { id, rack: 'r', datacenter: 'd', weight: 1 }
+  return { id, rack: 'r', datacenter: 'd', weight: 1, featureLevel: 9 }
 }
 
 function makeCore(address: string, life = 1): FoundingCore {
@@ -35,10 +35,10 @@ describe('founding core', () => {
     (seed) => {
       const random = new KeyedRandom(seed, 'founding')
       const cores = ADDRESSES.map((address) => makeCore(address))
-      const inbox: { from: number; to: number; view: unknown }[] = []
+      const inbox: { from: number; to: number; sent: FoundingMessage }[] = []
       const tellAll = (from: number): void => {
         cores.forEach((_, to) => {
-          if (to !== from) inbox.push({ from, to, view: wire(cores[from]!.view()) })
+          if (to !== from) inbox.push({ from, to, sent: wire(cores[from]!.message()) })
         })
       }
       const maps = new Map<number, string>()
@@ -50,7 +50,8 @@ describe('founding core', () => {
         if (!random.chance(0.2)) inbox.splice(at, 1)
         if (random.chance(0.3)) continue
         const core = cores[message.to]!
-        if (core.onView(ADDRESSES[message.from]!, message.view)) tellAll(message.to)
+        const { view, digest } = message.sent
+        if (core.onView(ADDRESSES[message.from]!, view, digest)) tellAll(message.to)
         if (core.agreed() && !maps.has(message.to)) {
           maps.set(message.to, foundersOf(core))
         }
@@ -67,7 +68,7 @@ describe('founding core', () => {
       const cores = ADDRESSES.map((address) => makeCore(address))
       // One that has formed keeps its map on its disk and speaks of nothing else.
       const maps = new Map<number, string>()
-      const inbox: { from: number; to: number; view: unknown }[] = []
+      const inbox: { from: number; to: number; sent: FoundingMessage }[] = []
       for (let step = 0; step < 600; step += 1) {
         const one = random.below(cores.length)
         if (random.chance(0.03)) {
@@ -83,13 +84,13 @@ describe('founding core', () => {
         }
         if (!maps.has(one)) {
           cores.forEach((_, to) => {
-            if (to !== one) inbox.push({ from: one, to, view: wire(cores[one]!.view()) })
+            if (to !== one) inbox.push({ from: one, to, sent: wire(cores[one]!.message()) })
           })
         }
         const [message] = inbox.splice(random.below(inbox.length), 1)
         if (message === undefined || maps.has(message.to)) continue
         const core = cores[message.to]!
-        core.onView(ADDRESSES[message.from]!, message.view)
+        core.onView(ADDRESSES[message.from]!, message.sent.view, message.sent.digest)
         if (core.agreed()) {
           maps.set(message.to, foundersOf(core))
         }
@@ -108,9 +109,10 @@ describe('founding core', () => {
     const before = core.view()
     expect(core.onView('b:1', { 'b:1': encodeFounder(founder('b:1', 2)) })).toBe(false)
     expect(core.view()).toEqual(before)
-    for (const address of ADDRESSES.slice(1)) core.onView(address, before)
+    const { digest } = core.message()
+    for (const address of ADDRESSES.slice(1)) core.onView(address, before, digest)
     expect(core.agreed()).toBe(true)
-    core.onView('b:1', { ...before, 'b:1': encodeFounder(founder('b:1', 2)) })
+    core.onView('b:1', { 'b:1': encodeFounder(founder('b:1', 2)) }, 'another digest')
     expect([core.agreed(), core.undecided()]).toEqual([false, ['b:1']])
   })
 
@@ -159,7 +161,7 @@ describe('founding core', () => {
           }
           const featureLevel = Math.min(...levels)
           cores[from]!.describe({ ...founder(ADDRESSES[from]!), featureLevel })
-          if (random.chance(0.5)) inboxes[from]![to]!.push(cores[from]!.message(levels[to] === 2))
+          if (random.chance(0.5)) inboxes[from]![to]!.push(cores[from]!.message())
         }
         const message = inboxes[from]![to]!.shift()
         if (message === undefined || maps.has(to)) continue
@@ -170,17 +172,16 @@ describe('founding core', () => {
     },
   )
 
-  it('founding core: messages: the own description, then a digest or the complete view', () => {
+  it('founding core: messages: the own description, then also a digest', () => {
     const core = makeCore('a:1')
     const own = { 'a:1': encodeFounder(founder('a:1')) }
     const versions = ADDRESSES.slice(1).map((address) => {
-      expect([core.message(true), core.message(false)]).toEqual([{ view: own }, { view: own }])
+      expect(core.message()).toEqual({ view: own })
       core.onView(address, { [address]: encodeFounder(founder(address)) })
       return core.version
     })
     expect(versions).toEqual([1, 1, 2])
-    expect(core.message(true)).toEqual({ view: own, digest: expect.any(String) })
-    expect(core.message(false)).toEqual({ view: core.view() })
+    expect(core.message()).toEqual({ view: own, digest: expect.any(String) })
   })
 
   it('founding core: alone: agreed at once', () => {

@@ -50,13 +50,6 @@ export function parseRequest(value: unknown): MembersRequest {
   return value
 }
 
-/** Whether a request needs `FeatureLevel.datacenters`. */
-export function usesDatacenters(map: ClusterMap, requested: MembersRequest): boolean {
-  const { factors, home, lost, place, add = [], drain = [], remove = [] } = requested
-  if ((factors ?? home ?? lost ?? place) !== undefined) return true
-  return [...add, ...drain, ...remove].some((name) => namesDatacenter(map, requested, name))
-}
-
 /**
  * Whether a name in a list of nodes stands for a datacenter. A name such as 'dc1' may also be the
  * prefix of a node id. The name then means that node, unless the cluster or the request sets

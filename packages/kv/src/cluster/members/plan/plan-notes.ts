@@ -8,7 +8,6 @@ import {
   type Scheme,
 } from '@cassiopeia/protocol'
 import type { Losses } from './losses'
-import { recordsLostReplicas } from './lost-replicas'
 import type { Replicas } from './plan-schemes'
 import { datacentersOf } from './replications'
 
@@ -26,7 +25,7 @@ export function keyspaceNotes(map: ClusterMap, goal: Replicas, { gone }: Losses)
     const lacking = added.filter((datacenter) => !hasReplicas(own, datacenter))
     const keepsHome = scheme.length > 0 && homeOf(own).join() === oldHome && oldHome !== newHome
     const change = `cassio keyspace ${name}`
-    const changed = `keyspace ${name} ${verb} ${describeScheme(own)}${onReturn(map, former, own)}`
+    const changed = `keyspace ${name} ${verb} ${describeScheme(own)}${onReturn(former, own)}`
     return [
       ...(isSameScheme(former.scheme, own) ? [] : [changed]),
       ...lacking.map(
@@ -37,14 +36,11 @@ export function keyspaceNotes(map: ClusterMap, goal: Replicas, { gone }: Losses)
   })
 }
 
-/** Tells the operator how a keyspace can get back the replicas it loses; empty if it loses none. */
-function onReturn(map: ClusterMap, { name, scheme = [] }: Keyspace, next: Scheme): string {
+/** Says when a keyspace gets back the replicas it loses; empty if it loses none. */
+function onReturn({ scheme = [] }: Keyspace, next: Scheme): string {
   const lost = scheme.filter(({ datacenter }) => !hasReplicas(next, datacenter))
   if (lost.length === 0) return ''
-  const when = `; when you add ${datacentersOf(lost).join(', ')} again`
-  if (recordsLostReplicas(map)) return `${when}, it gets its replicas there back`
-  const factors = lost.map(({ datacenter, factor }) => `${datacenter}=${factor}`)
-  return `${when}, also type: cassio keyspace ${name} --rf ${factors.join(',')}`
+  return `; when you add ${datacentersOf(lost).join(', ')} again, it gets its replicas there back`
 }
 
 function hasReplicas(scheme: Scheme | undefined, name: string): boolean {

@@ -8,7 +8,7 @@ import {
   type Scheme,
   schemeOf,
 } from '@cassiopeia/protocol'
-import { recordsLostReplicas, withLossRecorded } from './lost-replicas'
+import { withLossRecorded } from './lost-replicas'
 import { checkDatacenter, refuse } from './plan-input'
 import {
   datacentersOf,
@@ -56,7 +56,7 @@ export function plannedReplicas(map: ClusterMap, requested: MembersRequest): Rep
     const own = isFirst
       ? followedScheme(map, keyspace, scheme)
       : schemeWithout(lost, keyspace, scheme)
-    const recorded = recordsLostReplicas(map) ? withLossRecorded(keyspace, lost) : keyspace
+    const recorded = withLossRecorded(keyspace, lost)
     return { ...recorded, ...replicasOf(own) }
   })
   return { ...replicasOf(scheme), keyspaces }

@@ -154,20 +154,11 @@ deepTest.each([
   ),
 )
 
-test('autopilot: below its feature level: --add waits, and the setting is refused', () =>
-  withCluster(
-    { nodes: 1, seed: 1, node: { partitionBits: 10, featureLevelMax: 8 } },
-    async (cluster) => {
-      await cluster.run(cluster.startNewcomer({ ...ADD, featureLevelMax: 9 }))
-      const refusal = await failure(removeAfter(cluster, MINUTE_MS))
-      expect(refusal.message).toContain('feature level 9 is needed')
-      expect(mapOf(cluster).members.filter(({ asksShare }) => asksShare)).toEqual([])
-      await cluster.run(cluster.restart(0, { featureLevelMax: 9 }))
-      await until(cluster, () => rolesAt(cluster, 1) === 'normal')
-      for (const wrong of [0, 59_999, 60_000.5, Number.NaN]) {
-        expect((await failure(removeAfter(cluster, wrong))).code).toBe('CASSIO_INVALID')
-      }
-      const both = cluster.members.ask('change', { removeDeadAfterMs: null, replicationFactor: 2 })
-      expect((await failure(cluster.run(both))).message).toContain('a change of its own')
-    },
-  ).then(() => {}))
+test('autopilot: a wrong time, or another change beside it: the setting is refused', () =>
+  withCluster({ nodes: 1, seed: 1, node: { partitionBits: 10 } }, async (cluster) => {
+    for (const wrong of [0, 59_999, 60_000.5, Number.NaN]) {
+      expect((await failure(removeAfter(cluster, wrong))).code).toBe('CASSIO_INVALID')
+    }
+    const both = cluster.members.ask('change', { removeDeadAfterMs: null, replicationFactor: 2 })
+    expect((await failure(cluster.run(both))).message).toContain('a change of its own')
+  }).then(() => {}))

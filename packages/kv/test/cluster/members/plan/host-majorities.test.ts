@@ -1,6 +1,6 @@
 import { describeHostMajorities } from '../../../../src/cluster/members/plan/host-majorities'
 import { foundMap, joined, makeMember } from '../support'
-import { begin, plan, settle, upgraded, withKeyspace } from './plan-support'
+import { begin, plan, settle, withKeyspace } from './plan-support'
 
 /** One node for each of these hosts, all in one rack. */
 const nodesOn = (hosts: string, datacenter = 'east') =>
@@ -32,7 +32,7 @@ describe('host majorities', () => {
   })
 
   test('a datacenter on one host: the plan warns, and so does the map afterwards', () => {
-    const map = joined(upgraded(foundMap(nodesOn('x y z'), 3)), ...nodesOn('w w', 'west'))
+    const map = joined(foundMap(nodesOn('x y z'), 3), ...nodesOn('w w', 'west'))
     const change = { add: ['west'], factors: { west: 2 }, home: ['east'] }
     expect(describeHostMajorities(map)).toBeUndefined()
     expect(plan(map, change).plan.notes!.join()).toMatch('if it fails: w')
@@ -40,7 +40,7 @@ describe('host majorities', () => {
   })
 
   test('the advice is followed: the warning ends when the data has moved', () => {
-    const map = upgraded(foundMap(nodesOn('x x y y z z'), 3))
+    const map = foundMap(nodesOn('x x y y z z'), 3)
     const place = map.members.map(({ address }) => ({
       node: address,
       datacenter: 'east',

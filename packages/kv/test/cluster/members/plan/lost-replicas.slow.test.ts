@@ -3,7 +3,6 @@ import {
   type DatacenterFactors,
   decodeClusterMap,
   encodeClusterMap,
-  FeatureLevel,
   schemeOf,
 } from '@cassiopeia/protocol'
 import { findKeyspaceProblems } from '../../../../src/cluster/health/keyspace-problems'
@@ -21,18 +20,16 @@ import {
   plan,
   schemes,
   settle,
-  upgraded,
   withKeyspace,
 } from './plan-support'
 
 const EAST = ['a:1', 'b:1']
 const LOST = { lost: ['east'], home: ['west'], acceptLoss: true }
 
-const founded = joined(upgraded(foundMap(nodes('ab', 'east'), 2)), ...nodes('xy', 'west'))
+const founded = joined(foundMap(nodes('ab', 'east'), 2), ...nodes('xy', 'west'))
 const two = settle(begin(founded, { add: ['west'], factors: { west: 2 }, home: ['east'] }))
 const shop = withKeyspace(two, 'shop', replicasOf(schemeOf({ east: 2, west: 1 }, ['east'])))
-const atLevel5 = withKeyspace(shop, 'local', replicasOf(schemeOf({ west: 1 }, ['west'])))
-const whole = upgraded(atLevel5, FeatureLevel.lostReplicas)
+const whole = withKeyspace(shop, 'local', replicasOf(schemeOf({ west: 1 }, ['west'])))
 const lost = decodeClusterMap(encodeClusterMap(settle(begin(whole, LOST, EAST))))
 
 function add(map: ClusterMap, names: string, datacenter = 'east'): ClusterMap {
@@ -117,14 +114,6 @@ describe('lost replicas', () => {
     expect(() => withFactors(lost, { east: 1 })).toThrow("there is no datacenter 'east'")
     expect(() => withFactors(lost, { esat: 0 })).toThrow("there is no datacenter 'esat'")
   })
-
-  test('below the feature level: nothing is recorded, and the plan has the command', () => {
-    expect(lostFactorsOf(begin(atLevel5, LOST, EAST))).toBeUndefined()
-    expect(plan(atLevel5, LOST, EAST).plan.notes).toContain(
-      'keyspace shop gets west=1 (home); when you add east again, also type: ' +
-        'cassio keyspace shop --rf east=2',
-    )
-  })
 })
 
 describe('plan: losses by keyspace', () => {
@@ -142,7 +131,7 @@ describe('plan: losses by keyspace', () => {
   })
 
   test('a node had the only replica of some keys: their share is that of their keyspace', () => {
-    const three = upgraded(foundMap(nodes('abcd', 'east'), 3))
+    const three = foundMap(nodes('abcd', 'east'), 3)
     const map = withKeyspace(three, 'cache', { replicationFactor: 1 })
     const held = holders(map, 'cache').filter(([node]) => node === 'a:1').length
     expect(plan(map, { remove: ['a:1'], acceptLoss: true }, ['a:1']).plan.lost).toBe(

@@ -20,7 +20,7 @@ import {
 } from '../../../../src/cluster/members/plan/replications'
 import { applyChange } from '../../../../src/cluster/topology/map-change'
 import { foundMap, joined, makeMember } from '../support'
-import { begin, holders, plan, settle, upgraded, withKeyspace } from './plan-support'
+import { begin, holders, plan, settle, withKeyspace } from './plan-support'
 
 const SITES = ['east', 'north', 'west']
 const STEPS = 25
@@ -56,11 +56,9 @@ testSeeds(
       makeMember(`${datacenter[0]}${number}`, { datacenter, rack: `rack-${random.below(3)}` })
     const spare = SITES.flatMap((site) => [4, 5, 6, 7, 8].map((number) => node(site, number)))
     let map = joined(
-      upgraded(
-        foundMap(
-          [1, 2, 3].map((number) => node('east', number)),
-          3,
-        ),
+      foundMap(
+        [1, 2, 3].map((number) => node('east', number)),
+        3,
       ),
       ...spare,
     )

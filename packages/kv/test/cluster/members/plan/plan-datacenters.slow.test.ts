@@ -17,14 +17,13 @@ import {
   plan,
   schemes,
   settle,
-  upgraded,
   withKeyspace,
 } from './plan-support'
 
 const EAST = ['a:1', 'b:1', 'c:1', 'd:1']
 const ADD_WEST = { add: ['west'], factors: { west: 3 }, home: ['east'] }
 
-const one = joined(upgraded(foundMap(nodes('abcd', 'east'), 3)), ...nodes('wxyz', 'west'))
+const one = joined(foundMap(nodes('abcd', 'east'), 3), ...nodes('wxyz', 'west'))
 const two = settle(begin(one, ADD_WEST))
 const onlyWest = replicasOf(schemeOf({ west: 2 }, ['west']))
 
@@ -70,7 +69,7 @@ describe('plan: datacenters', () => {
   })
 
   it('data is spread already: the first scheme names all', () => {
-    const spread = upgraded(foundMap([...nodes('abc', 'east'), ...nodes('xy', 'west')], 3))
+    const spread = foundMap([...nodes('abc', 'east'), ...nodes('xy', 'west')], 3)
     expect(() => plan(spread, { factors: { west: 2 } })).toThrow('all that hold data, also east')
     const factors = { east: 3, west: 2 }
     expect(schemes(begin(spread, { factors }))).toEqual(['east=3 (home), west=2 (home)'])

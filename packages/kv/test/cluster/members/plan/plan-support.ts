@@ -1,7 +1,6 @@
 import {
   type ClusterMap,
   describeScheme,
-  FeatureLevel,
   type Keyspace,
   keyspaceId,
   keyspaceNumber,
@@ -17,13 +16,6 @@ export const PARTITIONS = 2 ** BITS
 
 export function nodes(names: string, datacenter: string) {
   return [...names].map((name) => makeMember(name, { datacenter }))
-}
-
-export function upgraded(
-  map: ClusterMap,
-  featureLevel: number = FeatureLevel.datacenters,
-): ClusterMap {
-  return applyChange(map, { epoch: map.epoch, featureLevel })
 }
 
 /** Gives every row its goal, and ends the change. */

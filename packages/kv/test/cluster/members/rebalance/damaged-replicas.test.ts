@@ -2,7 +2,7 @@ import { KeyedRandom } from '@cassiopeia/env'
 import { describeScheme, type MapChange } from '@cassiopeia/protocol'
 import { DamagedReplicas } from '../../../../src/cluster/members/rebalance/damaged-replicas'
 import { applyChange } from '../../../../src/cluster/topology/map-change'
-import { begin, nodes, settle, upgraded } from '../plan/plan-support'
+import { begin, nodes, settle } from '../plan/plan-support'
 import { foundMap, joined, makeMap } from '../support'
 import { SchemeWorld } from './scheme-world'
 
@@ -20,7 +20,7 @@ it('damaged replicas: two of one partition: the second is not refilled until the
 })
 
 it('damaged replicas: in a datacenter: it leaves its own group, and is refilled', () => {
-  const founded = joined(upgraded(foundMap(nodes('abc', 'east'), 3)), ...nodes('xyz', 'west'))
+  const founded = joined(foundMap(nodes('abc', 'east'), 3), ...nodes('xyz', 'west'))
   const map = settle(
     begin(founded, { add: ['west'], factors: { east: 3, west: 3 }, home: ['east'] }),
   )

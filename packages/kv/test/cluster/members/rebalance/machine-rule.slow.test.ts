@@ -3,7 +3,6 @@ import {
   CassioError,
   type ClusterMap,
   ConsistencyLevel,
-  FeatureLevel,
   LANE_COUNTS,
   type MapChange,
   type MembersRequest,
@@ -27,7 +26,7 @@ import { sitesOf } from '../../../../src/cluster/topology/cluster-view'
 import { GoalRows } from '../../../../src/cluster/topology/goal-rows'
 import { applyChange } from '../../../../src/cluster/topology/map-change'
 import { restarted, targetHosts, withLane } from '../machine-support'
-import { upgraded, withKeyspace } from '../plan/plan-support'
+import { withKeyspace } from '../plan/plan-support'
 import { crowdedRack } from '../rack-check'
 import { BITS, factsOf, foundMap, joined, makeMember } from '../support'
 import { pick } from './scheme-world'
@@ -94,7 +93,7 @@ class World {
     this.racks = 1 + random.below(4)
     this.datacenters = random.chance(0.4) ? ['east', 'west'] : ['east']
     const founders = Array.from({ length: 3 + random.below(5) }, () => this.newMember())
-    this.map = upgraded(foundMap(founders, pick(random, [1, 2, 3, 3, 3])), FeatureLevel.lanes)
+    this.map = foundMap(founders, pick(random, [1, 2, 3, 3, 3]))
     this.newLeader()
   }
 

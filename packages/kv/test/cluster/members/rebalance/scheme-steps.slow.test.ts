@@ -11,7 +11,7 @@ import { cancelChange } from '../../../../src/cluster/members/plan/plan'
 import { targetChange } from '../../../../src/cluster/members/plan/plan-target'
 import { replicasOf } from '../../../../src/cluster/members/plan/replications'
 import { applyChange } from '../../../../src/cluster/topology/map-change'
-import { begin, upgraded, withKeyspace } from '../plan/plan-support'
+import { begin, withKeyspace } from '../plan/plan-support'
 import { foundMap, joined, makeMember } from '../support'
 import { DATACENTERS, PARTITIONS, pick, SchemeWorld } from './scheme-world'
 
@@ -50,7 +50,7 @@ function live(seed: number): SchemeWorld {
   }
   const founders = ['east', pick(random, DATACENTERS), pick(random, DATACENTERS)].map(node)
   const spare = DATACENTERS.flatMap((each) => [each, each, each].map(node))
-  const founded = withKeyspace(upgraded(foundMap(founders, 3)), 'shop', { replicationFactor: 2 })
+  const founded = withKeyspace(foundMap(founders, 3), 'shop', { replicationFactor: 2 })
   const world = new SchemeWorld(joined(founded, ...spare), random)
   const factors = { east: 3, north: 1 + random.below(3), west: 3 }
   world.aim(begin(world.map, { add: DATACENTERS, factors, home: ['east'] }))
