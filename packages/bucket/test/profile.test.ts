@@ -8,11 +8,11 @@ const URL_LINE = 'endpoint_url = http://own.test'
 const OWN = { AWS_PROFILE: 'own' }
 
 /** A file that is an error cannot be read. */
-async function settingsOf(config: string | Error, variables = {}, credentials?: string) {
+async function settingsOf(config: string | Buffer | Error, variables = {}, credentials?: string) {
   const files = { '/home/.aws/config': config, '/home/.aws/credentials': credentials }
   const read = async (path: string) => {
     const found = files[path as keyof typeof files]
-    if (typeof found === 'string') return Buffer.from(found)
+    if (typeof found === 'string' || Buffer.isBuffer(found)) return Buffer.from(found)
     throw found ?? Object.assign(new Error('no such file'), { code: 'ENOENT' })
   }
   const found = await withProfile(readSettings(variables), variables, { home: () => '/home', read })
@@ -62,7 +62,25 @@ test.each([
   await expect(settingsOf(config, OWN)).rejects.toMatchObject(refusal)
 })
 
-testSeeds('ini: any spelling and encoding gives the same; damage never throws', 2, async (seed) => {
+test('profile: in UTF-16 with a byte-order mark: is read', async () => {
+  const config = Buffer.from(`\ufeff[profile own]\r\n${URL_LINE}`, 'utf16le')
+  const expected = await settingsOf(`[profile own]\n${URL_LINE}`, OWN)
+  expect(await settingsOf(config, OWN)).toEqual(expected)
+})
+
+test.each([
+  ['latin1', /config is not UTF-8 text/],
+  ['utf16le', /config (is not UTF-8 text|has a zero byte)/],
+] as const)(
+  'profile: in %s without a mark: is refused, even if not chosen',
+  async (as, message) => {
+    const refusal = { code: 'CASSIO_CONFIG', message: expect.stringMatching(message) }
+    const config = Buffer.from(`# Zürich\n[default]\n${URL_LINE}`, as)
+    await expect(settingsOf(config)).rejects.toMatchObject(refusal)
+  },
+)
+
+testSeeds('ini: any spelling gives the same; damage never throws', 2, async (seed) => {
   const random = new KeyedRandom(seed, 'ini')
   const any = (...texts: string[]) => texts[random.below(texts.length)]!
   const expected = [
@@ -78,13 +96,11 @@ testSeeds('ini: any spelling and encoding gives the same; damage never throws', 
       `${any(' ', '\t')}addressing_style${is()}path`,
       `${any('endpoint_url', 'Endpoint-URL')}${is()}${quote}${expected[1]!.text}${quote}`,
     ].flatMap((line) => [any('', '# a = b', ' ; [c]'), indent + line + any('', ' ', ' # d')])
-    const text = any('', '\ufeff') + lines.join(any('\n', '\r\n', '\r'))
-    const encoding = random.below(3)
-    const bytes = Buffer.from(text, encoding === 0 ? 'utf8' : 'utf16le')
-    if (encoding === 2) bytes.swap16()
-    expect([text, parseIni(bytes)]).toMatchObject([text, expected])
+    const text = lines.join(any('\n', '\r\n', '\r'))
+    expect([text, parseIni(text)]).toMatchObject([text, expected])
+    const bytes = Buffer.from(text)
     bytes[random.below(bytes.length)] = random.below(256)
-    const damaged = parseIni(bytes.subarray(0, random.below(bytes.length)))
+    const damaged = parseIni(bytes.toString('utf8', 0, random.below(bytes.length)))
     expect(damaged.filter((line) => line.text === '')).toEqual([])
   }
 })

@@ -5,9 +5,9 @@ import {
   CassioError,
   type ConsistencyLevel,
   connectionIn,
+  decodeText,
   parseConnectionString,
   ROOT_USER,
-  ToUtf8,
   type Variables,
 } from '@cassiopeia/protocol'
 import type { ClientOptions } from './options'
@@ -89,14 +89,14 @@ function loginOf(variables: Variables, ofUrl: Variables, given: ClientOptions): 
   const readPassword = readerOf(CASSIO_PASSWORD_FILE, 'the password file')
   const readToken = readerOf(CASSIO_TOKEN_FILE, 'the token file')
   const password = readPassword
-    ? rereading(() => textOf(readPassword()))
+    ? rereading(() => textOf(readPassword(), 'the password file'))
     : variables.CASSIO_PASSWORD
   const token = readToken
-    ? rereading(() => textOf(readToken()).trim())
+    ? rereading(() => textOf(readToken(), 'the token file').trim())
     : variables.CASSIO_TOKEN?.trim()
   if ((user ?? password ?? token) !== undefined) return { user, password, token }
   const readSecret = readerOf(variables.CASSIO_SECRET_FILE, 'the secret file')
-  return { secret: readSecret ? textOf(readSecret()) : variables.CASSIO_SECRET }
+  return { secret: readSecret ? textOf(readSecret(), 'the secret file') : variables.CASSIO_SECRET }
 }
 
 function tlsOf(variables: Variables): ClientOptions['tls'] {
@@ -123,10 +123,9 @@ function rereading<Value>(read: () => Value): () => Value {
   return () => first.pop() ?? read()
 }
 
-/** Returns a file's text without its byte-order mark and last line end. */
-function textOf(bytes: Buffer): string {
-  const text = new ToUtf8().push(bytes, true).toString()
-  return text.replace(/\r?\n$/, '')
+/** Returns a file's text without its last line end. */
+function textOf(bytes: Buffer, what: string): string {
+  return decodeText(bytes, { what }).replace(/\r?\n$/, '')
 }
 
 /** With `keepsLast`, a failed read returns the bytes of the last read that succeeded. */

@@ -1,4 +1,4 @@
-import { type CassioError, isLoopbackHost } from '@cassiopeia/protocol'
+import { type CassioError, decodeText, isLoopbackHost } from '@cassiopeia/protocol'
 
 /** The agent's HTTP requests, answers and routing, independent of any connection. Pure. */
 
@@ -137,7 +137,7 @@ export function isSet({ query }: RequestHead, name: string): boolean {
 /** @throws HttpError 400. */
 export function jsonBody({ body }: Request): unknown {
   try {
-    return JSON.parse(body.toString().replace(/^\ufeff/, ''))
+    return JSON.parse(decodeText(body, { what: 'it' }))
   } catch (error) {
     throw new HttpError(400, `the body is not JSON: ${(error as Error).message}`)
   }

@@ -19,13 +19,11 @@ export interface IniLine {
 }
 
 /** Returns the lines that have a value, including invalid lines, in order. It never throws. */
-export function parseIni(bytes: Buffer): IniLine[] {
+export function parseIni(file: string): IniLine[] {
   const found: IniLine[] = []
   let section = ''
   let parent: { readonly name: string; readonly indent: number } | undefined
-  for (const [index, whole] of decode(bytes)
-    .split(/\r\n?|\n/)
-    .entries()) {
+  for (const [index, whole] of file.split(/\r\n?|\n/).entries()) {
     const line = whole.replace(/(^|\s|(?<=\]))[#;].*/s, '').trim()
     if (line === '') continue
     if (line.startsWith('[') && line.endsWith(']')) {
@@ -43,12 +41,4 @@ export function parseIni(bytes: Buffer): IniLine[] {
     else found.push({ section, name, text, number: index + 1 })
   }
   return found
-}
-
-/** Decodes UTF-8, or PowerShell's UTF-16, recognized by a byte order mark or a zero byte. */
-function decode(bytes: Buffer): string {
-  const isBigEndian = bytes[0] === 0 || bytes[0] === 0xfe
-  if (!isBigEndian && bytes[1] !== 0 && bytes[0] !== 0xff) return bytes.toString()
-  const units = Buffer.from(bytes.subarray(0, bytes.length & ~1))
-  return (isBigEndian ? units.swap16() : units).toString('utf16le')
 }

@@ -1,4 +1,5 @@
 import { messageOf, systemCode, type UserFiles } from '@cassiopeia/env'
+import { CassioError, decodeText } from '@cassiopeia/protocol'
 import { type IniLine, parseIni } from './ini'
 import {
   type Given,
@@ -30,10 +31,11 @@ export async function withProfile(
   const needsEndpoint = settings.endpoint === undefined && !isTrue(ignoring)
   const read = async (name: string, usual: string): Promise<Line[]> => {
     const given = variable(variables, name)?.text
+    let path: string
+    let bytes: Buffer
     try {
-      const path = expand(given ?? usual, variables, files)
-      const lines = parseIni(await files.read(path))
-      return lines.map((line) => ({ ...line, source: `line ${line.number} of ${path}` }))
+      path = expand(given ?? usual, variables, files)
+      bytes = await files.read(path)
     } catch (error) {
       // An unreadable file rarely matters: a daemon often has no profile and no readable home.
       const matters = needsEndpoint && (given ?? chosen) !== undefined
@@ -41,6 +43,8 @@ export async function withProfile(
       const advice = 'Let this user read it, or set AWS_ENDPOINT_URL.'
       return refuse(`cannot read ${given ?? usual}: ${messageOf(error)}`, advice)
     }
+    const lines = parseIni(textOf(bytes, path))
+    return lines.map((line) => ({ ...line, source: `line ${line.number} of ${path}` }))
   }
   const config = await read('AWS_CONFIG_FILE', '~/.aws/config')
   const credentials = await read('AWS_SHARED_CREDENTIALS_FILE', '~/.aws/credentials')
@@ -67,6 +71,15 @@ export async function withProfile(
     addressing: settings.addressing ?? parseAddressing(find(profile, 's3.addressing_style')),
     caFile:
       settings.caFile ?? (caFile && { ...caFile, text: expand(caFile.text, variables, files) }),
+  }
+}
+
+function textOf(bytes: Buffer, path: string): string {
+  try {
+    return decodeText(bytes, { what: path })
+  } catch (error) {
+    if (!(error instanceof CassioError)) throw error
+    return refuse(error.message, error.advice!)
   }
 }
 

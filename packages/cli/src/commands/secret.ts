@@ -1,6 +1,5 @@
 import { readFileSync } from 'node:fs'
-import { CassioError } from '@cassiopeia/protocol'
-import { readText } from '../text-input/text-input'
+import { CassioError, decodeText } from '@cassiopeia/protocol'
 import { splitList } from './node-flags'
 
 /**
@@ -70,11 +69,11 @@ export function readSecretFile(path: string, what = 'the secret file'): string {
 
 /**
  * Decodes a file that contains a secret, a password or a token.
- * @throws CassioError CASSIO_CONFIG, or as `readText`.
+ * @throws CassioError CASSIO_CONFIG, or as `decodeText`.
  */
 export function secretOf(bytes: Buffer, what: string): string {
   // Editors add a line end, which is not part of the secret.
-  const secret = readText(bytes, what).replace(/\r?\n$/, '')
+  const secret = decodeText(bytes, { what }).replace(/\r?\n$/, '')
   if (secret === '') throw configError(`${what} is empty`)
   return secret
 }

@@ -15,7 +15,7 @@ import { invalid } from '@cassiopeia/protocol'
 import { renderRows } from '../output/transfer'
 import { renderMessage } from '../output/value'
 import { abortable } from '../process/signals'
-import { readLines } from '../text-input/text-input'
+import { readLines } from '../text-input/read-lines'
 import type { VerbCall } from '../verbs/verb'
 import { explained, levelNamed } from './open-session'
 import { csvPage, jsonPage, tablePage } from './render-page'
@@ -172,7 +172,7 @@ export function nameOfLevel(level: CqlLevel): string {
 async function* statementsOf(input: Readable, name = ''): AsyncGenerator<ScriptStatement> {
   const lines = new StatementLines()
   try {
-    for await (const line of readLines(input)) yield* lines.push(line.text())
+    for await (const line of readLines(input, { what: 'the script' })) yield* lines.push(line.text)
   } catch (error) {
     if (!(error instanceof Error && 'syscall' in error)) throw explained(error, name && `${name}: `)
     throw invalid(`${name} cannot be read: ${error.message}`)

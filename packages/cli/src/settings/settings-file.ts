@@ -4,7 +4,7 @@ import { Readable } from 'node:stream'
 import { CassioError } from '@cassiopeia/protocol'
 import { attributeName, type NodeFlag, splitList } from '../commands/node-flags'
 import { configError } from '../commands/secret'
-import { readLines } from '../text-input/text-input'
+import { readLines } from '../text-input/read-lines'
 import {
   type FileSetting,
   type Mistake,
@@ -65,12 +65,13 @@ export function mistakesError(path: string, mistakes: readonly Mistake[]): Cassi
 
 export async function readFileText(path: string): Promise<string> {
   const bytes = readBounded(path)
+  const what = `the settings file ${path}`
   const lines: string[] = []
   try {
-    for await (const line of readLines(Readable.from([bytes]))) lines.push(line.text())
+    for await (const line of readLines(Readable.from([bytes]), { what })) lines.push(line.text)
   } catch (error) {
     if (!(error instanceof CassioError)) throw error
-    throw configError(`the settings file ${path} cannot be read: ${error.message}`, error.advice)
+    throw configError(error.message, error.advice)
   }
   return lines.join('\n')
 }

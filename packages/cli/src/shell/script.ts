@@ -1,9 +1,8 @@
-import { renderError } from '../output/error'
-import { type Io, say } from '../process/io'
-import { readLines, type TextLine } from '../text-input/text-input'
+import type { Io } from '../process/io'
+import { readLines } from '../text-input/read-lines'
 import type { Session } from './session'
 
-const NOT_UTF8_ADVICE = 'write bytes that are not text as "\\xNN"'
+const INPUT = { what: 'the input', otherwise: 'write bytes that are not text as "\\xNN"' }
 
 /**
  * Runs the lines of standard input until it ends, or until `quit`. Only answers go to standard
@@ -11,6 +10,7 @@ const NOT_UTF8_ADVICE = 'write bytes that are not text as "\\xNN"'
  *
  * @param stop Interrupts the running line, and skips the rest.
  * @returns the number of lines that failed.
+ * @throws CassioError CASSIO_INVALID if the input is not text.
  */
 export async function runScript(session: Session, io: Io, stop: AbortSignal): Promise<number> {
   let failed = 0
@@ -19,10 +19,8 @@ export async function runScript(session: Session, io: Io, stop: AbortSignal): Pr
   const onAbort = () => io.input.destroy()
   end.addEventListener('abort', onAbort, { once: true })
   try {
-    for await (const line of readLines(io.input, { otherwise: NOT_UTF8_ADVICE })) {
-      const text = textOf(line, io)
-      const script = { line: line.number, end }
-      const outcome = text === undefined ? 'failed' : await session.runLine(text, stop, script)
+    for await (const line of readLines(io.input, INPUT)) {
+      const outcome = await session.runLine(line.text, stop, { line: line.number, end })
       if (outcome === 'failed') failed += 1
       if (outcome === 'quit' || end.aborted) break
     }
@@ -33,13 +31,4 @@ export async function runScript(session: Session, io: Io, stop: AbortSignal): Pr
     end.removeEventListener('abort', onAbort)
   }
   return failed
-}
-
-function textOf(line: TextLine, io: Io): string | undefined {
-  try {
-    return line.text()
-  } catch (error) {
-    say(io, renderError(error, io.errorStyle))
-    return undefined
-  }
 }

@@ -1,10 +1,15 @@
 import type { SqlBatchTotals, SqlOptions, SqlWrite } from '@cassiopeia/client'
-import { invalid, type SqlParameter, type SqlRows, type SqlValue } from '@cassiopeia/protocol'
+import {
+  decodeText,
+  invalid,
+  type SqlParameter,
+  type SqlRows,
+  type SqlValue,
+} from '@cassiopeia/protocol'
 import { renderRows } from '../output/transfer'
 import { formatBytes } from '../output/units'
 import { renderMessage } from '../output/value'
 import type { TextOrBytes } from '../shell/parse'
-import { readText } from '../text-input/text-input'
 import { LAYOUT_OPTIONS } from '../verbs/transfer/layout-options'
 import { interrupted } from '../verbs/transfer/progress'
 import type { VerbCall, VerbInput, VerbOutcome } from '../verbs/verb'
@@ -227,9 +232,11 @@ function csvHeader(columns: readonly string[]): string {
 
 /** Reads an SQL file. CRLF becomes LF, so that a schema does not depend on its line ends. */
 async function readSql(call: VerbCall, path: string): Promise<string> {
-  return readText(await call.readFile(path), path).replaceAll('\r\n', '\n')
+  const text = decodeText(await call.readFile(path), { what: path, mayHaveZeros: true })
+  return text.replaceAll('\r\n', '\n')
 }
 
 function textOf(word: TextOrBytes): string {
-  return typeof word === 'string' ? word : readText(word, 'the statement')
+  if (typeof word === 'string') return word
+  return decodeText(word, { what: 'the statement', mayHaveZeros: true })
 }

@@ -185,7 +185,7 @@ describe('secret', () => {
       expect(readSecret(path, {})).toBe('s3crét')
     }
     writeFileSync(path, Buffer.from('s3cr\xe9t', 'latin1'))
-    expect(() => readSecret(path, {})).toThrow(/secret is not UTF-8: at character 5/)
+    expect(() => readSecret(path, {})).toThrow(/secret is not UTF-8 text/)
   })
 
   test('a file that is missing or empty: is an error, not no secret', () => {

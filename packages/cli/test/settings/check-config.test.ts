@@ -122,8 +122,8 @@ describe('cassio node --check-config', () => {
       'rf: 2\nrf: 3\nrack:\n',
       /has 2 mistakes:\n {2}line 2: rf is already set in line 1\n {2}line 3: rack/,
     ],
-    [Buffer.from(NODE, 'latin1'), /line 4 is not UTF-8: .* which is "ü" in Windows-1252/],
-    [Buffer.from([0x7f, 0x45, 0x4c, 0x46, 0, 0]), /zero byte .* it is not text/],
+    [Buffer.from(NODE, 'latin1'), /the settings file .* is not UTF-8 text/],
+    [Buffer.from([0x7f, 0x45, 0x4c, 0x46, 0, 0]), /zero byte: it is not text/],
     [`${NODE}${'#'.repeat(65_536)}`, /is not a settings file: it is larger than 64 KiB/],
     ['a=b', /is not a settings file: it has no settings; expected lines such as/],
     [

@@ -108,10 +108,9 @@ describe('session: a script', () => {
     expect(JSON.parse(err)).toMatchObject({ error: { code: 'CASSIO_INVALID', line: 4 } })
   })
 
-  test('a line that is not UTF-8: is refused, not changed', async () => {
-    const { err, failed } = await run(Buffer.from('set a \xff\n', 'latin1'))
-    expect(err).toContain('line 1 is not UTF-8')
-    expect(failed).toBe(1)
+  test('input that is not UTF-8: is refused, not changed', async () => {
+    const script = Buffer.from('set a \xff\n', 'latin1')
+    await expect(run(script)).rejects.toThrow('the input is not UTF-8 text')
   })
 
   test('quotes in a bare word: are refused with their position, never dropped', async () => {

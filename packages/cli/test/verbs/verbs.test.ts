@@ -139,7 +139,7 @@ describe('verbs: set', () => {
     ['set k "a-b" --as base64', /not base64/],
     ['set k A=== --as base64', /not base64/],
     ['set k b"\\xff" --as text', /not UTF-8/],
-    ['set k --file latin1.txt --as text', /not UTF-8: at character 4 there is the byte e9/],
+    ['set k --file latin1.txt --as text', /the value is not UTF-8 text/],
     ['set k v --as yaml', /--as must be one of/],
     ['set k v --ttl soon', /--ttl: not a duration/],
     ['set k v --timeout-ms 0', /--timeout-ms must be a whole number from 1/],

@@ -1,6 +1,7 @@
 import { constants } from 'node:fs'
 import { copyFile, link, stat } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
+import { encodingByMark } from '@cassiopeia/protocol'
 import { fileError } from '../common/errors'
 import { openInput } from '../common/open-input'
 
@@ -38,8 +39,7 @@ async function headerOf(
     throw new TypeError('an earlier export is a file')
   })
   for await (const chunk of chunks) {
-    // Dropping the zero bytes lets the pattern match a UTF-16 file too.
-    const head = chunk.toString('latin1', 0, HEAD_BYTES).replaceAll('\0', '')
+    const head = new TextDecoder(encodingByMark(chunk)).decode(chunk.subarray(0, HEAD_BYTES))
     const header = /"cassiopeia-export".*?"exportedAt":"([^"]+)".*?"clusterId":"([\w-]+)"/.exec(
       head,
     )

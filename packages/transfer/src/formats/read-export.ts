@@ -1,5 +1,5 @@
 import { open } from 'node:fs/promises'
-import { abbreviate, CassioError, invalid } from '@cassiopeia/protocol'
+import { abbreviate, CassioError, encodingByMark, invalid } from '@cassiopeia/protocol'
 import {
   type ExportEnd,
   type ExportHeader,
@@ -162,11 +162,13 @@ export async function checkTail(path: string): Promise<void> {
     const { size } = await file.stat()
     const read = async (from: number, length: number) => {
       const { buffer, bytesRead } = await file.read(Buffer.alloc(length), 0, length, from)
-      // Dropping the zero bytes lets the search work on UTF-16 too.
-      return buffer.toString('latin1', 0, bytesRead).replaceAll('\0', '')
+      return buffer.subarray(0, bytesRead)
     }
-    if (!(await read(0, HEAD_BYTES)).includes(`"format":"${FORMAT}"`)) return
-    const tail = await read(Math.max(0, size - TAIL_BYTES), TAIL_BYTES)
+    const head = await read(0, HEAD_BYTES)
+    // Both pieces may be cut inside a character, so this decoder must not be strict.
+    const decoder = new TextDecoder(encodingByMark(head))
+    if (!decoder.decode(head).includes(`"format":"${FORMAT}"`)) return
+    const tail = decoder.decode(await read(Math.max(0, size - TAIL_BYTES), TAIL_BYTES))
     if (tail.includes('{"end":{')) return
   } finally {
     await file.close()

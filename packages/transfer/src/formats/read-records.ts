@@ -6,7 +6,7 @@ import { type ExportHeader, type RecordBatches, readHeader } from './lines'
 import { type CsvOptions, readCsv } from './read-csv'
 import { readExport } from './read-export'
 import { readJson } from './read-json'
-import { withHead } from './text-chunks'
+import { withHead } from './text-head'
 
 export const FILE_FORMATS = Object.freeze(['export', 'csv', 'json'] as const)
 export type FileFormat = (typeof FILE_FORMATS)[number]

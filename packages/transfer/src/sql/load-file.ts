@@ -1,7 +1,7 @@
 import { basename } from 'node:path'
 import { invalid, type SqlSchemaAnswer, tokenizeSql } from '@cassiopeia/protocol'
 import type { TableOptions } from '../formats/read-csv'
-import { withHead } from '../formats/text-chunks'
+import { withHead } from '../formats/text-head'
 import { type CsvTarget, loadCsv } from './load-csv'
 import { loadDump } from './load-dump'
 import { loadSqlite, SQLITE_MAGIC } from './load-sqlite'
@@ -38,13 +38,16 @@ export async function loadFile(
     return loadSqlite(staging, whole, options.path)
   }
   const [stem, ...endings] = basename(options.path ?? '').split('.')
-  const load = async function* (text: AsyncGenerator<Buffer>, head: string) {
+  const load = async function* (
+    text: AsyncGenerator<Buffer>,
+    head: string,
+    hasByteOrderMark: boolean,
+  ) {
     if (isDump(endings, head)) {
       refuseTableOptions(options, 'a dump')
       yield await loadDump(staging, text, head, options.schema.sql)
     } else {
       const table = options.into ?? stem!
-      const hasByteOrderMark = magic.toString('utf8', 0, 3) === '\ufeff'
       yield await loadCsv(staging, text, head, { ...options, table, hasByteOrderMark })
     }
   }

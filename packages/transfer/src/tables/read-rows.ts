@@ -8,7 +8,7 @@ import { PLAIN_LAYOUT } from '../formats/file-layout'
 import { CommentFilter, ELEMENT_BYTES_MAX } from '../formats/json-text'
 import { wholeLines } from '../formats/read-export'
 import { guessFormat } from '../formats/read-records'
-import { withHead } from '../formats/text-chunks'
+import { withHead } from '../formats/text-head'
 import { csvRows, type FileRow, type RowReading } from './csv-rows'
 import type { FileColumn } from './find-table'
 import { located, ValueReader } from './read-value'
@@ -71,14 +71,11 @@ export function readRows(
   columns: readonly FileColumn[],
   reading: RowReading,
 ): AsyncGenerator<FileRow> {
-  let start = ''
-  async function* watched(): AsyncGenerator<Buffer> {
-    for await (const chunk of chunks) {
-      if (start.length < 3) start += chunk.toString('latin1', 0, 3)
-      yield chunk
-    }
-  }
-  const read = (text: AsyncIterable<Buffer>, head: string): AsyncIterable<FileRow> => {
+  const read = (
+    text: AsyncIterable<Buffer>,
+    head: string,
+    hasMark: boolean,
+  ): AsyncIterable<FileRow> => {
     const { format } = reading
     const isCsv = format === 'csv' || format === 'cqlsh' || reading.columns !== undefined
     if (reading.columns !== undefined && format === undefined && JSON_OBJECTS.test(head)) {
@@ -92,13 +89,12 @@ export function readRows(
       return jsonRows(text, columns, { ...reading, format: format ?? 'json' })
     }
     // Exports and spreadsheets write a byte-order mark. cqlsh and DSBulk do not.
-    const hasMark = /^(?:\xef\xbb\xbf|\xff\xfe|\xfe\xff)/.test(start)
     return csvRows(text, head, columns, {
       ...reading,
       format: format ?? (hasMark ? 'csv' : format),
     })
   }
-  return withHead(watched(), reading.encoding, read, { isAnyText: true })
+  return withHead(chunks, reading.encoding, read, { isAnyText: true })
 }
 
 /** Finds the objects of JSON Lines, or of an array. An object may take several lines. */

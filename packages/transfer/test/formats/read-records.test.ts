@@ -182,10 +182,14 @@ describe('transfer: tables', () => {
     ['a value without a column', 'key,,,a\nk,,x,1\n', /line 2: "x" is in column 3, which has no/],
     ['a key is empty', 'key,value\na,1\n,2\n', /line 3: the key, "key", is empty/],
     ['two columns of one name', 'key,a,a\n1,2,3\n', /line 1 has two columns named "a"/],
-    ['Windows-1252 unnamed', Buffer.from('key,value\na,J\xfcrgen\n', 'latin1'), /line 2 .*fc.*ü/],
-    ['UTF-16 without a mark', Buffer.from('key,value\na,1\n', 'utf16le'), /line 1 .*UTF-16/],
+    [
+      'Windows-1252 unnamed',
+      Buffer.from('key,value\na,J\xfcrgen\n', 'latin1'),
+      /is not UTF-8 text/,
+    ],
+    ['UTF-16 without a mark', Buffer.from('key,value\na,1\n', 'utf16le'), /UTF-16 without a/],
     ['nothing', '\n', /the file is empty/],
-  ])('refused, with its line: %s', async (_, file, message) => {
+  ])('refused, with its cause: %s', async (_, file, message) => {
     await expect(read(file)).rejects.toThrow(message)
   })
 })

@@ -172,7 +172,7 @@ test.each<[keyof typeof TYPES, string, string | RegExp, Options?]>([
 test.each<[string, string | Buffer, string, Options?]>([
   ['a title and empty rows', 'Stock;\r\n;\r\nFull Name;ID;\r\n;;\r\n\r\n"";1;\r\n', "1,''"],
   ['UTF-16', Buffer.from('\ufeffid\tfull_name\r\n1\té', 'utf16le'), "1,'é'"],
-  ['another encoding', Buffer.from('id,full_name\n1,é', 'latin1'), 'line 2 is not UTF-8'],
+  ['another encoding', Buffer.from('id,full_name\n1,é', 'latin1'), 'the file is not UTF-8 text'],
   ['spaces', 'id, full_name\n1, "a" \n2, ', "1,'a' | 2,null", { trim: true }],
   ['a column left out', 'id,x\n1,a', '1,-', { columns: ['id', '-'] }],
   ['no header', '1,a', 'line 1: "1" is not one of the columns'],

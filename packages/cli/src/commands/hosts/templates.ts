@@ -2,8 +2,7 @@ import { readFile, realpath } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import { type FileSettings, type RenderedFile, readFileSettings, Template } from '@cassiopeia/agent'
 import type { Logger } from '@cassiopeia/env'
-import { CassioError } from '@cassiopeia/protocol'
-import { readText } from '../../text-input/text-input'
+import { decodeText } from '@cassiopeia/protocol'
 import { configError } from '../secret'
 import type { AgentFile } from './agent-settings'
 
@@ -17,10 +16,7 @@ export async function readTemplate({
   })
   const [from, to] = await Promise.all([template, file].map((path) => realpath(path).catch(String)))
   if (from === to) throw configError(`${file} is the template itself; name another file to write`)
-  const text = readText(bytes, template)
-  if (!text.includes('\0')) return new Template(text, template)
-  const message = `${template} has a zero byte: it is not text, or UTF-16 without a byte-order mark`
-  throw new CassioError('CASSIO_INVALID', message, { advice: 'Save it as UTF-8.' })
+  return new Template(decodeText(bytes, { what: template }), template)
 }
 
 /**

@@ -1,9 +1,10 @@
-import { InexactNumberError, invalid, readJson } from '@cassiopeia/protocol'
+import { decodeText, InexactNumberError, invalid, readJson } from '@cassiopeia/protocol'
 import type { TextOrBytes } from '../../shell/parse'
-import { readText } from '../../text-input/text-input'
 
 export const VALUE_TYPES = Object.freeze(['text', 'json', 'bytes', 'base64'] as const)
 export type ValueType = (typeof VALUE_TYPES)[number]
+
+const VALUE = { what: 'the value', otherwise: 'use --as bytes', mayHaveZeros: true }
 
 /**
  * Converts input to a value. Pure.
@@ -14,7 +15,7 @@ export type ValueType = (typeof VALUE_TYPES)[number]
 export function parseTypedValue(data: TextOrBytes, type: ValueType | undefined): unknown {
   if (type === undefined) return data
   if (type === 'bytes') return Buffer.from(data)
-  const text = typeof data === 'string' ? data : readText(data, 'the value', 'or use --as bytes')
+  const text = typeof data === 'string' ? data : decodeText(data, VALUE)
   if (type === 'text') return text
   return type === 'json' ? fromJson(text) : parseBase64(text)
 }

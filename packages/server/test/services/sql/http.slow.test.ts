@@ -127,6 +127,6 @@ describe('sql: by HTTP', () => {
       }
       expect({ seed, outcome }).toEqual({ seed, outcome: true })
     }
-    expect(() => parseStatements(Buffer.from('\ufeffSELECT 1', 'utf16le'))).toThrow('UTF-16')
+    expect(() => parseStatements(Buffer.from('SELECT 1', 'utf16le'))).toThrow('UTF-16')
   })
 })

@@ -1,7 +1,14 @@
-import { isUtf8 } from 'node:buffer'
-import { invalid, isObject } from '@cassiopeia/protocol'
+import { decodeText, invalid, isObject } from '@cassiopeia/protocol'
 
 export type Fields = Readonly<Record<string, unknown>>
+
+/**
+ * Decodes a body that holds JSON, SQL or CQL. A literal in a statement may have zero bytes.
+ * @throws CassioError CASSIO_INVALID.
+ */
+export function bodyText(body: Buffer): string {
+  return decodeText(body, { what: 'the body', mayHaveZeros: true })
+}
 
 /**
  * Reads a body that must be one JSON object. Its errors never quote the body, which may contain a
@@ -10,9 +17,9 @@ export type Fields = Readonly<Record<string, unknown>>
  * @throws CassioError CASSIO_INVALID.
  */
 export function parseObject(body: Buffer, example: string): Fields {
-  if (!isUtf8(body)) throw invalid('the body is not in UTF-8')
+  const text = bodyText(body)
   try {
-    const json: unknown = JSON.parse(body.toString('utf8').replace(/^\ufeff/, ''))
+    const json: unknown = JSON.parse(text)
     if (isObject(json)) return json
   } catch {
     // Invalid JSON gets the same error as JSON that is not an object.

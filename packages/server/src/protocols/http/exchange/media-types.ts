@@ -10,6 +10,7 @@ import {
   ValueKind,
 } from '@cassiopeia/protocol'
 import type { ValueForm } from './conditions'
+import { bodyText } from './json-body'
 import type { JsonForm } from './json-forms'
 import { HttpProblem } from './problem'
 
@@ -89,11 +90,9 @@ export function valueIn(type: string | undefined, bytes: Buffer, json: JsonForm)
 }
 
 function parseBody(bytes: Buffer, json: JsonForm): EncodedValue {
-  const text = bytes.toString('utf8')
-  if (!isUtf8(bytes)) throw new CassioError('CASSIO_INVALID', 'the JSON is not in UTF-8')
+  const text = bodyText(bytes)
   try {
-    // Some editors write a byte-order mark at the beginning.
-    return json.read(readJson(text.replace(/^\ufeff/, '')))
+    return json.read(readJson(text))
   } catch (error) {
     const message = `the JSON cannot be read: ${(error as Error).message}`
     const advice = { advice: 'With ?json=plain, names that begin with $ have no meaning.' }

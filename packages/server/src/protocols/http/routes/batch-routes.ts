@@ -1,4 +1,3 @@
-import { isUtf8 } from 'node:buffer'
 import { type AtomicKeys, type FoundValue, READ_BYTES_MAX, tooManyBytes } from '@cassiopeia/kv'
 import {
   CassioError,
@@ -18,6 +17,7 @@ import {
 import { checkNotReadOnlyToken } from '../exchange/access'
 import { BODY_BYTES_MAX } from '../exchange/body-budget'
 import type { Exchange } from '../exchange/exchange'
+import { bodyText } from '../exchange/json-body'
 import { COLLECTION, JSON_FORM, type JsonForm, jsonForm, valueField } from '../exchange/json-forms'
 import { expiryAfter } from '../exchange/parameters'
 import { type Route, route } from '../exchange/route'
@@ -228,18 +228,18 @@ function failureOf(error: Failure): object {
 
 /** @throws CassioError CASSIO_INVALID with the number of the line. */
 function parseOperations(body: Buffer, json: JsonForm): readonly Operation[] {
-  if (!isUtf8(body)) throw new CassioError('CASSIO_INVALID', 'the batch is not in UTF-8')
+  const text = bodyText(body)
   const operations: Operation[] = []
   let number = 0
   // The lines are read one by one, because a body may have millions of them.
-  for (let at = 0, end = 0; at < body.length; at = end + 1) {
-    end = body.indexOf('\n', at)
-    if (end < 0) end = body.length
+  for (let at = 0, end = 0; at < text.length; at = end + 1) {
+    end = text.indexOf('\n', at)
+    if (end < 0) end = text.length
     number += 1
     if (number > LINES_MAX) {
       throw new CassioError('CASSIO_INVALID', `a batch may have at most ${LINES_MAX} lines`)
     }
-    const line = body.toString('utf8', at, end).replace(/^\ufeff/, '')
+    const line = text.slice(at, end)
     if (line.trim() === '') continue
     try {
       operations.push(parseOperation(readJson(line), json))

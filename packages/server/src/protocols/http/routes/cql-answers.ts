@@ -1,5 +1,5 @@
 /** Statements and watches of CQL tables by HTTP. Values have the forms of `SELECT JSON`. */
-import { isUtf8 } from 'node:buffer'
+
 import {
   CqlLevel,
   FRAME_BODY_BYTES_MAX,
@@ -27,6 +27,7 @@ import {
 } from '@cassiopeia/tables'
 import { eventText, HEARTBEAT_MS } from '../exchange/event-stream'
 import type { Exchange } from '../exchange/exchange'
+import { bodyText } from '../exchange/json-body'
 import type { HttpServices } from '../exchange/services'
 
 const { ownErrorOf } = loadClientErrors()
@@ -126,8 +127,7 @@ function eventOf({ key, row }: RowChange<string>): readonly [event: string, data
 
 /** No statement begins like JSON. The errors never quote the body, which may have a password. */
 function parseBody(body: Buffer): GivenStatement & { readonly cursor?: string } {
-  if (!isUtf8(body)) throw invalid('the body is not in UTF-8')
-  const text = body.toString('utf8').replace(/^\ufeff/, '')
+  const text = bodyText(body)
   if (!/^\s*["[{]/.test(text)) return { query: text, values: [] }
   let json: Json
   try {

@@ -1,4 +1,3 @@
-import { isUtf8 } from 'node:buffer'
 import {
   InexactNumberError,
   invalid,
@@ -8,6 +7,7 @@ import {
   type SqlStatement,
   writeJson,
 } from '@cassiopeia/protocol'
+import { bodyText } from '../exchange/json-body'
 
 /**
  * Parses the bodies of SQL requests. A body is SQL text, or JSON in the format of Corrosion (a
@@ -34,10 +34,7 @@ export function parseSchema(body: Buffer): string {
 }
 
 function parseBody(body: Buffer): unknown {
-  if (!isUtf8(body) || (body.length > 1 && (body[0] === 0 || body[1] === 0))) {
-    throw invalid('the body is not in UTF-8; if it is UTF-16, save it as UTF-8')
-  }
-  const text = body.toString('utf8').replace(/^\ufeff/, '')
+  const text = bodyText(body)
   if (!/^\s*["[{]/.test(text)) return text
   try {
     return readJson(text)

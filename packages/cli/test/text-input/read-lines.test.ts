@@ -1,20 +1,14 @@
-import { CassioError } from '@cassiopeia/protocol'
 import { SeededRandom } from '../../../protocol/test/support'
-import { readLines, readText, type TextOptions } from '../../src/text-input/text-input'
+import { readLines } from '../../src/text-input/read-lines'
 
 async function* streamOf(chunks: readonly (string | Buffer)[]) {
   yield* chunks
 }
 
-/** The lines as texts, with a problem in the place of a line that has one. */
-async function linesOf(chunks: readonly (string | Buffer)[], options?: TextOptions) {
+async function linesOf(chunks: readonly (string | Buffer)[], options?: { lineBytesMax: number }) {
   const lines: string[] = []
-  for await (const line of readLines(streamOf(chunks), options)) {
-    try {
-      lines.push(line.text())
-    } catch (error) {
-      lines.push(`! ${(error as Error).message}`)
-    }
+  for await (const line of readLines(streamOf(chunks), { what: 'the input', ...options })) {
+    lines.push(line.text)
   }
   return lines
 }
@@ -50,15 +44,11 @@ describe('lines: their ends', () => {
     expect(await linesOf(chunks)).toEqual(expected)
   })
 
-  test('each line: knows its number and its end', async () => {
-    const found: unknown[] = []
-    for await (const { number, end } of readLines(streamOf(['a\r\nb\nc'])))
-      found.push([number, end])
-    expect(found).toEqual([
-      [1, '\r\n'],
-      [2, '\n'],
-      [3, ''],
-    ])
+  test('each line: knows its number', async () => {
+    const found: number[] = []
+    for await (const line of readLines(streamOf(['a\r\nb\nc']), { what: 'it' }))
+      found.push(line.number)
+    expect(found).toEqual([1, 2, 3])
   })
 
   test('a line beyond the limit: is refused with its number', async () => {
@@ -84,54 +74,17 @@ describe('lines: encodings', () => {
     }
   })
 
-  test('only a byte-order mark, or half of one: there are no lines', async () => {
+  test('only a byte-order mark: there are no lines', async () => {
     for (const bytes of [utf16(''), utf16Swapped(''), Buffer.from('\ufeff')]) {
       expect(await linesOf([bytes])).toEqual([])
     }
-    expect(await linesOf([latin1('\xef\xbb')])).toEqual([expect.stringContaining('! line 1')])
   })
 
-  test.each<[string, Buffer, string]>([
-    [
-      'Windows-1252',
-      latin1('get a\nset b caf\xe9\nget c\n'),
-      '! line 2 is not UTF-8: at character 10 there is the byte e9, which is "é" in Windows-1252',
-    ],
-    [
-      'damage behind a replacement character',
-      Buffer.concat([Buffer.from('get a\né\ufffd'), latin1('\x81\nget c\n')]),
-      '! line 2 is not UTF-8: at character 3 there is the byte 81',
-    ],
-    [
-      'a zero byte',
-      latin1('get a\nb\0\nget c\n'),
-      '! line 2 has a zero byte at character 2: it is not text, or it is UTF-16 without a byte-order mark',
-    ],
-    [
-      'UTF-16 without a mark, with letters that are no UTF-8',
-      Buffer.concat([Buffer.from('get a\n'), utf16('é').subarray(2), Buffer.from('\nget c\n')]),
-      '! line 2 has a zero byte at character 2: it is not text, or it is UTF-16 without a byte-order mark',
-    ],
-    [
-      'half a pair of surrogates',
-      utf16('get a\nb\ud83d\nget c\n'),
-      '! line 2 is not UTF-16: at character 2 it is damaged',
-    ],
-  ])('%s: is refused with its position, and the next line is read', async (_, bytes, message) => {
-    expect(await linesOf([bytes])).toEqual(['get a', message, 'get c'])
-  })
-
-  test("advice: says how to convert, and adds the caller's alternative", () => {
-    let thrown: unknown
-    try {
-      readText(latin1('\xe9'), 'the value', 'or take --as bytes')
-    } catch (error) {
-      thrown = error
-    }
-    expect(thrown).toBeInstanceOf(CassioError)
-    expect((thrown as CassioError).advice).toBe(
-      'Save the text as UTF-8, or convert it with iconv -f WINDOWS-1252 -t UTF-8; or take --as bytes.',
-    )
+  test('a later chunk is not text: the error tells how far the input was read', async () => {
+    await expect(linesOf(['get a\nget b\n', latin1('set b caf\xe9\n')])).rejects.toMatchObject({
+      message: 'the input is not UTF-8 text; it was read up to line 2',
+      advice: 'Save it as UTF-8.',
+    })
   })
 
   test.each([1, 2, 3, 4])(
@@ -162,16 +115,3 @@ describe('lines: encodings', () => {
 })
 
 const LETTERS = ['a', ' ', '"', 'é', '€', '鍵', '😀', '\ufffd', '\u2028', '\t']
-
-describe('text: as a whole', () => {
-  test('ends of lines and zero bytes: are part of it', () => {
-    expect(readText(Buffer.from('\ufeffa\r\nb\0'), 'the value')).toBe('a\r\nb\0')
-    expect(readText(utf16('a\n'), 'the value')).toBe('a\n')
-  })
-
-  test('UTF-16 without a mark: is refused', () => {
-    expect(() => readText(utf16('abc').subarray(2), 'the value')).toThrow(
-      'the value has a zero byte at character 2',
-    )
-  })
-})
