@@ -6,13 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { nodePorts, TcpNetwork } from '@cassiopeia/env'
 import { type Node, type NodeOptions, startNode } from '@cassiopeia/server'
-import {
-  parseQuery,
-  RecordType,
-  ResultCode,
-  srvData,
-  writeAnswer,
-} from '../../packages/agent/src/dns/message'
+import { decode, encode } from 'dns-packet'
 import { Cleanup, freePorts, LOCAL_HOST } from './world'
 
 const cleanup = new Cleanup()
@@ -61,10 +55,14 @@ async function networkWithSrv(answers: (number | 'none')[]): Promise<TcpNetwork>
   const server = createSocket('udp4', (bytes, from) => {
     const port = answers.shift()
     if (port === undefined) return
-    const answer = { type: RecordType.srv, data: srvData(1, Number(port), 'a.invalid') }
-    const reply =
-      port === 'none' ? { code: ResultCode.ok } : { code: ResultCode.ok, records: [{ answer }] }
-    server.send(writeAnswer(parseQuery(bytes)!, reply, 'udp'), from.port, from.address)
+    const { id, questions } = decode(bytes)
+    const record = { type: 'SRV', name: questions![0]!.name } as const
+    const records = port === 'none' ? [] : [{ ...record, data: { port, target: 'a.invalid' } }]
+    server.send(
+      encode({ type: 'response', id, questions, answers: records }),
+      from.port,
+      from.address,
+    )
   })
   await once(server.bind(0, LOCAL_HOST), 'listening')
   cleanup.add(() => void server.close())

@@ -1,8 +1,10 @@
 import type { Catalog } from '../catalog/catalog'
 import type { Service } from '../catalog/records'
-import { SERVER_LABEL } from './message'
 
 /** Maps a DNS name in the agent's domain to an address or to a service's instances. Pure. */
+
+/** The label of the zone's name server. */
+export const SERVER_LABEL = 'ns'
 
 export interface Names {
   /** A name may have this label just before the domain, as in Consul. */

@@ -1,22 +1,10 @@
 import type { Random } from '@cassiopeia/env'
 import { ipBytes } from '@cassiopeia/protocol'
+import type { Answer } from 'dns-packet'
 import type { Catalog } from '../catalog/catalog'
 import { weightOf } from '../catalog/records'
-import {
-  type AnswerRecord,
-  parseQuery,
-  type Query,
-  RecordType,
-  type Reply,
-  type ResourceRecord,
-  ResultCode,
-  SERVER_LABEL,
-  soaRecord,
-  srvData,
-  writeAnswer,
-  writeName,
-} from './message'
-import { datacenterLabelOf, type Meaning, meaningOf, type Names } from './names'
+import { type AnswerRecord, parseQuery, type Reply, ResultCode, writeAnswer } from './message'
+import { datacenterLabelOf, type Meaning, meaningOf, type Names, SERVER_LABEL } from './names'
 
 /**
  * Answers DNS messages from the catalog of services and hosts. Pure.
@@ -42,52 +30,61 @@ export interface Zone extends Names {
 
 /** A longer chain of CNAME records is treated as a loop. */
 const ALIASES_MAX = 4
+/**
+ * The SOA record's times, in seconds. Refresh, retry and expiry have Consul's values. `minimum` is
+ * how long a negative answer may be cached. It is 0, so that a new service is found immediately.
+ */
+const SOA_TIMES = Object.freeze({ refresh: 3_600, retry: 600, expire: 86_400, minimum: 0 })
+/** All instances of a service have the same priority. */
+const SRV_PRIORITY = 1
 
 /** @returns undefined if the message gets no answer. */
 export function answerDns(bytes: Buffer, zone: Zone, transport: 'udp' | 'tcp'): Buffer | undefined {
   const query = parseQuery(bytes)
   if (query === undefined) return undefined
-  const reply = query.fault === undefined ? resolve(query, zone) : { code: query.fault }
+  const reply = query.fault === undefined ? resolve(query.question, zone) : { code: query.fault }
   return writeAnswer(query, reply, transport)
 }
 
-function resolve(query: Query, zone: Zone): Reply {
-  const { type } = query
-  const labels = withinZone(query.labels, zone)
+/** Records bear the name as it was asked, because some resolvers compare its case. */
+function resolve({ name, type }: { name: string; type: string }, zone: Zone): Reply {
+  const labels = withinZone(name, zone)
   if (labels === undefined) return { code: ResultCode.refused }
-  if (type === RecordType.axfr || type === RecordType.ixfr) {
+  if (type === 'AXFR' || type === 'IXFR') {
     return { code: ResultCode.notImplemented }
   }
   if (zone.catalog === undefined) return { code: ResultCode.serverFailure }
-  const soa = () => soaRecord(query, zone.domain, zone.serial)
-  const own = labels.length === 0 ? apexRecords(soa(), type, zone) : []
+  const soa = soaRecord(name.slice(-zone.domain.length), zone)
+  const own = labels.length === 0 ? apexRecords(soa, type, zone) : []
   if (own.length > 0) return { code: ResultCode.ok, records: own }
-  const { isNegative, ...reply } = follow(labels, type, zone)
-  return isNegative ? { ...reply, authority: soa() } : reply
+  const { isNegative, ...reply } = follow(name, type, zone)
+  return isNegative ? { ...reply, authority: soa } : reply
 }
 
-/** @returns the labels before the domain; undefined for a name in another domain. */
-function withinZone(labels: readonly string[], { domain }: Zone): readonly string[] | undefined {
+function soaRecord(name: string, { domain, serial }: Zone): Answer {
+  const servers = { mname: `${SERVER_LABEL}.${domain}`, rname: `hostmaster.${domain}` }
+  return { name, type: 'SOA', data: { ...servers, serial, ...SOA_TIMES } }
+}
+
+/** @returns the labels before the domain, in lower case; undefined for a name in another domain. */
+function withinZone(name: string, { domain }: Zone): readonly string[] | undefined {
+  const labels = name.toLowerCase().split('.')
   const depth = domain.split('.').length
   return labels.slice(-depth).join('.') === domain ? labels.slice(0, -depth) : undefined
 }
 
-function apexRecords(soa: ResourceRecord, type: number, zone: Zone): AnswerRecord[] {
+function apexRecords(soa: Answer, type: string, zone: Zone): AnswerRecord[] {
   const server = `${SERVER_LABEL}.${zone.domain}`
-  const ns = { type: RecordType.ns, data: writeName(server) }
+  const ns: Answer = { name: soa.name, type: 'NS', data: server }
   const all = [{ answer: soa }, { answer: ns, additional: addressesOf(server, zone) }]
   return all.filter(({ answer }) => isWanted(answer, type))
 }
 
 /** Follows CNAME records. The result code is that of the last name (RFC 6604). */
-function follow(
-  first: readonly string[],
-  type: number,
-  zone: Zone,
-): Reply & { readonly isNegative?: true } {
+function follow(first: string, type: string, zone: Zone): Reply & { readonly isNegative?: true } {
   const aliases: AnswerRecord[] = []
-  let labels: readonly string[] | undefined = first
-  let name: string | undefined
+  let name = first
+  let labels = withinZone(name, zone)
   while (labels !== undefined) {
     const label = datacenterLabelOf(labels)
     const { datacenter, catalog } = (label !== undefined && zone.other?.(label)) || zone
@@ -100,15 +97,15 @@ function follow(
     const target = head.value
     if (target === undefined) return { code: ResultCode.ok, records: aliases, isNegative: true }
     if (aliases.length === ALIASES_MAX) return { code: ResultCode.serverFailure }
-    aliases.push({ answer: { name, type: RecordType.cname, data: writeName(target) } })
-    if (type === RecordType.cname || type === RecordType.any) {
+    aliases.push({ answer: { name, type: 'CNAME', data: target } })
+    if (type === 'CNAME' || type === 'ANY') {
       return { code: ResultCode.ok, records: aliases }
     }
     name = target
-    labels = withinZone(target.toLowerCase().split('.'), zone)
+    labels = withinZone(name, zone)
   }
-  const isForAddress = type === RecordType.a || type === RecordType.aaaa
-  const outside = isForAddress ? outsideRecords(name!, zone) : []
+  const isForAddress = type === 'A' || type === 'AAAA'
+  const outside = isForAddress ? outsideRecords(name, zone) : []
   const wanted = outside.filter((each) => isWanted(each, type)).map((answer) => ({ answer }))
   return { code: ResultCode.ok, records: [...aliases, ...wanted] }
 }
@@ -119,8 +116,8 @@ function follow(
  */
 function* recordsOf(
   meaning: Meaning,
-  name: string | undefined,
-  type: number,
+  name: string,
+  type: string,
   zone: Zone,
 ): Generator<AnswerRecord, string | undefined> {
   if ('address' in meaning) {
@@ -139,13 +136,16 @@ function* recordsOf(
     instances.pop()
     const { address, port } = instance
     const record = addressRecord(address, name)
-    const target = record ? `${record.data.toString('hex')}.addr.${zone.domain}` : address
-    const identity = type === RecordType.srv ? `${target}:${port}` : target
+    const target = record
+      ? `${Buffer.from(ipBytes(address)!).toString('hex')}.addr.${zone.domain}`
+      : address
+    const identity = type === 'SRV' ? `${target}:${port}` : target
     if (seen.has(identity)) continue
     seen.add(identity)
-    if (type === RecordType.srv) {
+    if (type === 'SRV') {
       const additional = record ? [{ ...record, name: target }] : addressesOf(target, zone)
-      yield { answer: { name, type, data: srvData(weightOf(instance), port, target) }, additional }
+      const data = { priority: SRV_PRIORITY, weight: weightOf(instance), port, target }
+      yield { answer: { name, type, data }, additional }
     } else if (record === undefined) hostName ??= address
     else if (isWanted(record, type)) yield { answer: record }
   }
@@ -153,29 +153,27 @@ function* recordsOf(
 }
 
 /** A target's A and AAAA records. They bear `name` even if `name` is an alias (RFC 2782). */
-function addressesOf(name: string, zone: Zone): ResourceRecord[] {
-  const labels = withinZone(name.toLowerCase().split('.'), zone)
-  if (labels === undefined) return outsideRecords(name, zone)
-  return [RecordType.a, RecordType.aaaa].flatMap((type) =>
-    [...(follow(labels, type, zone).records ?? [])]
+function addressesOf(name: string, zone: Zone): Answer[] {
+  if (withinZone(name, zone) === undefined) return outsideRecords(name, zone)
+  return ['A', 'AAAA'].flatMap((type) =>
+    [...(follow(name, type, zone).records ?? [])]
       .filter(({ answer }) => answer.type === type)
       .map(({ answer }) => ({ ...answer, name })),
   )
 }
 
-function outsideRecords(name: string, zone: Zone): ResourceRecord[] {
+function outsideRecords(name: string, zone: Zone): Answer[] {
   return zone.outside(name).flatMap((address) => addressRecord(address, name) ?? [])
 }
 
 /** @returns undefined if the address is a host name. */
-function addressRecord(address: string, name: string | undefined): ResourceRecord | undefined {
+function addressRecord(address: string, name: string): Answer | undefined {
   const bytes = ipBytes(address)
-  const type = bytes?.length === 4 ? RecordType.a : RecordType.aaaa
-  return bytes && { name, type, data: Buffer.from(bytes) }
+  return bytes && { name, type: bytes.length === 4 ? 'A' : 'AAAA', data: address }
 }
 
-function isWanted(record: ResourceRecord, type: number): boolean {
-  return type === record.type || type === RecordType.any
+function isWanted(record: Answer, type: string): boolean {
+  return type === record.type || type === 'ANY'
 }
 
 function* chain<Item>(first: Iterable<Item>, second: Iterable<Item>): Generator<Item> {

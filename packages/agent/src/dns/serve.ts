@@ -1,5 +1,4 @@
 import type { Address, Connection, Datagrams, Listener, Ports } from '@cassiopeia/env'
-import { uint16s } from './message'
 
 export interface DnsPorts extends Pick<Ports, 'timers' | 'network'> {
   readonly datagrams: Datagrams
@@ -56,7 +55,7 @@ function serveConnection(
   let pending = Buffer.alloc(0)
   let isClosed = false
   const send = (reply: Buffer) => {
-    if (!isClosed) connection.writeAll([uint16s(reply.length), reply])
+    if (!isClosed) connection.writeAll([Buffer.of(reply.length >> 8, reply.length & 255), reply])
   }
   connection.setHandlers({
     onData(chunk) {

@@ -1,10 +1,9 @@
 import { Resolver } from 'node:dns/promises'
 import { nodeDatagrams, nodePorts, Simulation, sleep } from '@cassiopeia/env'
-import { RecordType } from '../../src/dns/message'
 import { OutsideNames } from '../../src/dns/outside-names'
 import { serveDns } from '../../src/dns/serve'
 import { dnsQuery } from '../world'
-import { readReply, zoneOf } from './zone'
+import { RecordType, readReply, zoneOf } from './zone'
 
 const DB = { name: 'db', address: 'db.example', port: 5432 }
 

@@ -1,9 +1,8 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import { chooseSeed } from '../../../../test/seed'
-import { RecordType } from '../../src/dns/message'
 import { answerDns } from '../../src/dns/resolve'
 import { dnsQuery, dnsResult } from '../world'
-import { readReply, zoneOf } from './zone'
+import { RecordType, readReply, zoneOf } from './zone'
 
 const { a: A, aaaa: AAAA, srv: SRV, cname: CNAME, ns: NS, soa: SOA } = RecordType
 const OWN_SOA = 'consul soa ns.consul hostmaster.consul 4000000000 3600 600 86400 0'
@@ -47,7 +46,7 @@ test('dns: 200 instances: a datagram has those that fit, without the truncation 
   const ask = (by: 'udp' | 'tcp', size?: number) =>
     answerDns(dnsQuery('web.service.consul', A, size), zone, by)!
   const replies = [ask('udp'), ask('udp', 1_232), ask('tcp')]
-  expect(replies.map((each) => dnsResult(each)[1])).toEqual([29, 74, 200])
+  expect(replies.map((each) => dnsResult(each)[1])).toEqual([14, 34, 200])
   expect(replies.map((each) => each[2]! & 2)).toEqual([0, 0, 0])
 })
 
@@ -115,6 +114,48 @@ test.each([
   expect([reply.code, reply.answers.length, reply.authority]).toEqual([code, aliases, [OWN_SOA]])
 })
 
+test('dns: a name in mixed case: the question and its records keep the case', () => {
+  const query = dnsQuery('wEb.SerVice.ConSul', A)
+  const reply = answerDns(query, zoneOf({}), 'udp')!
+  expect(reply.subarray(12, query.length)).toEqual(query.subarray(12))
+  expect(readReply(reply).answers).toEqual(['wEb.SerVice.ConSul a 0a000001'])
+})
+
+test.each([
+  ['::', '0 0 0 0'],
+  ['FD00::', '4244635648 0 0 0'],
+  ['0:1::2:3', '1 0 0 131075'],
+  ['::ffff:0.0.1.2', '0 0 65535 258'],
+])('dns: the address %s: is sent as these four numbers', (address, numbers) => {
+  const reply = answerDns(dnsQuery('web.service.consul', AAAA), zoneOf({ address }), 'udp')!
+  expect(readReply(reply).answers).toEqual([`web.service.consul aaaa ${numbers}`])
+})
+
+test('dns: names so long that no record fits: the datagram is truncated, and TCP answers', () => {
+  const long = `${'x'.repeat(63)}.${'y'.repeat(50)}`
+  const zone = zoneOf({ name: long, tags: [long] })
+  const query = dnsQuery(`${long}.${long}.service.consul`, SRV)
+  const replies = [answerDns(query, zone, 'udp')!, answerDns(query, zone, 'tcp')!]
+  expect(replies.map((each) => [each[2]! & 2, dnsResult(each)[1]])).toEqual([
+    [2, 0],
+    [0, 1],
+  ])
+})
+
+test.each<[string, number, number, number]>([
+  ['another operation', 2, 0x28, 4],
+  ['no question', 5, 0, 1],
+  ['a dot inside a label', 14, 0x2e, 1],
+  ['a name that is not UTF-8', 14, 0xff, 1],
+  ['a pointer as its name', 12, 0xc0, 1],
+  ['the class CH', 35, 3, 5],
+  ['version 1 of EDNS', 42, 1, 16],
+])('dns: a query with %s: gets its error, and its id', (_, offset, byte, code) => {
+  const query = dnsQuery('web.service.consul', A, 1_232).fill(byte, offset, offset + 1)
+  const reply = answerDns(query, zoneOf({}), 'udp')!
+  expect([reply.readUInt16BE(0), readReply(reply).code]).toEqual([7, code])
+})
+
 const seed = chooseSeed()
 test(`dns: damaged and long queries: each answer is whole, and fits (CASSIO_TEST_SEED=${seed})`, () => {
   const random = new KeyedRandom(seed, 'dns')
@@ -133,9 +174,12 @@ test(`dns: damaged and long queries: each answer is whole, and fits (CASSIO_TEST
     const allowedBytes = Math.max(512, query.readUInt16BE(query.length - 8))
     const { code, answers, authority } = readReply(reply)
     const isNegative = code === 3 || (code === 0 && answers.length === 0)
+    const lacksSpace = answerDns(cut, { ...zone, domain }, 'tcp')!.length > allowedBytes
     const isRight =
       reply.length <= allowedBytes &&
-      (!isNegative || authority[0]?.toLowerCase().startsWith(`${domain} soa ns.${domain} `)) &&
+      (!isNegative ||
+        lacksSpace ||
+        authority[0]?.toLowerCase().startsWith(`${domain} soa ns.${domain} `)) &&
       // An answer gets no answer, so two servers cannot keep each other busy.
       answerDns(reply, zone, 'udp') === undefined
     if (!isRight) throw new Error(`${cut.toString('hex')} got ${reply.toString('hex')}`)

@@ -1,6 +1,19 @@
 import { Catalog, serviceKey } from '../../src'
-import { RecordType } from '../../src/dns/message'
 import type { Zone } from '../../src/dns/resolve'
+
+/** The types' numbers, because these tests read and write messages without the library. */
+export const RecordType = Object.freeze({
+  a: 1,
+  ns: 2,
+  cname: 5,
+  soa: 6,
+  aaaa: 28,
+  srv: 33,
+  opt: 41,
+  ixfr: 251,
+  axfr: 252,
+  any: 255,
+})
 
 const WEB = { name: 'web', host: 'h1', address: '10.0.0.1', port: 80, status: 'passing' }
 
