@@ -57,8 +57,7 @@ describe("reference: the SDK's public types", () => {
 
   test("the client's options: their comments have the default and limits that are in force", () => {
     const options = api.get('ClientOptions')!.variants[0]!
-    const current = options.filter(({ doc }) => doc.deprecated === undefined)
-    expect(current.map(({ name }) => name).sort()).toEqual(Object.keys(CLIENT_OPTIONS).sort())
+    expect(options.map(({ name }) => name).sort()).toEqual(Object.keys(CLIENT_OPTIONS).sort())
     for (const [name, row] of Object.entries(CLIENT_OPTIONS)) {
       if (row.type !== 'integer') continue
       const show = name.includes('Bytes') ? inUnits : (each: number) => each.toLocaleString('en')

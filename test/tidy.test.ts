@@ -125,7 +125,7 @@ const FOLDERS: Readonly<Record<string, readonly string[]>> = {
       'sql',
     ]),
     ...within('protocols/http', ['exchange', 'routes', 'files']),
-    ...['layers', 'testing', 'compat'],
+    ...['layers', 'testing'],
   ],
 }
 

@@ -34,7 +34,7 @@ module.exports = {
         ...{ listen, members: members.join(','), data: join(directory, String(i)) },
         ...(advertise !== listen && { advertise }),
         ...{ sync, 'sync-interval-ms': '1000', 'log-level': 'error' },
-        ...(maxValue !== undefined && { 'max-value-bytes': maxValue }),
+        ...(maxValue !== undefined && { 'value-bytes-max': maxValue }),
         ...settings,
       }
       const flags = Object.entries(options).flatMap(([name, value]) => [`--${name}`, value])

@@ -9,7 +9,6 @@ export interface Doc {
   /** `@param`, `@returns`, `@throws` and the like, each with all that follows its name. */
   readonly tags: readonly { readonly name: string; readonly text: string }[]
   readonly examples: readonly string[]
-  readonly deprecated: string | undefined
 }
 
 /** A function, method or property, with all its overloads. */
@@ -129,7 +128,6 @@ class ApiReader {
       name,
       isCall: ts.isFunctionLike(last) && !ts.isAccessor(last),
       signatures: nodes
-        .filter((_, i) => !comments[i]!.includes('@deprecated'))
         .map((each) => this.signatureOf(each))
         .filter((signature, i, all) => all.indexOf(signature) === i),
       doc: parseDoc(comments.reduce((a, b) => (b.length > a.length ? b : a))),
@@ -226,17 +224,14 @@ function commentOf(node: ts.Declaration): string {
 }
 
 function parseDoc(comment: string): Doc {
-  const [text = '', ...parts] = comment.split(
-    /(?:^|\s)@(?=(?:param|returns|throws|see|example|deprecated)\b)/,
-  )
+  const [text = '', ...parts] = comment.split(/(?:^|\s)@(?=(?:param|returns|throws|see|example)\b)/)
   const tags = parts.map((part) => {
     const name = /^\w+/.exec(part)![0]
     return { name, text: part.slice(name.length).trim() }
   })
   return {
     text: text.trim(),
-    tags: tags.filter(({ name }) => name !== 'example' && name !== 'deprecated'),
+    tags: tags.filter(({ name }) => name !== 'example'),
     examples: tags.filter(({ name }) => name === 'example').map((tag) => tag.text),
-    deprecated: tags.find(({ name }) => name === 'deprecated')?.text,
   }
 }

@@ -3,7 +3,6 @@ import { NODE_OPTION_TABLE } from '@cassiopeia/server'
 import {
   COMMAND_FLAGS,
   environmentName,
-  formerNameOf,
   nodeFlags,
   showValue,
 } from '../../packages/cli/src/commands/node-flags'
@@ -88,14 +87,8 @@ function rowOf({ name, row, flag, isOption }: Setting): string[] {
     isOption ? code(name) : '',
     fallback,
     limitsOf(row, show),
-    prose(row.doc) + formerNames(row),
+    prose(row.doc),
   ]
-}
-
-function formerNames(row: OptionRow): string {
-  const flag = formerNameOf({ row })
-  if (flag === undefined) return ''
-  return ` The former names ${code(`--${flag}`)} and ${code(row.formerName!)} still work.`
 }
 
 function isOptional(row: OptionRow): boolean {

@@ -133,7 +133,7 @@ export function renderSdk(): Map<string, string> {
   const api = readApi('client')
   checkComplete(api)
   const writer = new SdkWriter(api)
-  const pages = new Map([['sdk.md', renderIndex(api)]])
+  const pages = new Map([['sdk.md', renderIndex()]])
   for (const section of SECTIONS) {
     pages.set(`sdk/${section.file}`, page(section.title, SOURCE, writer.section(section)))
   }
@@ -151,12 +151,12 @@ function checkComplete(api: ReadonlyMap<string, Item>): void {
   throw new Error(`add these to SECTIONS in scripts/reference/sdk.ts: ${missing.join(', ')}`)
 }
 
-function renderIndex(api: ReadonlyMap<string, Item>): string {
+function renderIndex(): string {
   const lines = [...SECTIONS, SERVER].map(({ title, file, calls, exports }) => {
     const names = wordsOf(calls ?? exports).map(code)
     return `[${title}](sdk/${file}): ${names.join(', ')}`
   })
-  return page('The SDK', SOURCE, [INTRODUCTION, list(lines), ...renderFormerNames(api)])
+  return page('The SDK', SOURCE, [INTRODUCTION, list(lines)])
 }
 
 class SdkWriter {
@@ -221,15 +221,6 @@ function membersOf({ name, variants }: Item): Member[] {
   return name === 'Node' ? NODE_MEMBERS.map((each) => find(members, each)) : members
 }
 
-function renderFormerNames(api: ReadonlyMap<string, Item>): string[] {
-  const lines = [...api.values()].flatMap((item) => {
-    const members = item.variants.flat().map((m) => ({ ...m, name: `${item.name}.${m.name}` }))
-    const former = [item, ...members].filter(({ doc }) => doc.deprecated !== undefined)
-    return former.map(({ name, doc }) => `${code(name)}: ${doc.deprecated}`)
-  })
-  return ['## Former names', 'These still work.', list(lines.sort())]
-}
-
 /** Leaves out the overloads that only return keys as Buffers. */
 function renderCall(heading: string, { signatures, doc }: Member): string[] {
   const overloads = signatures.filter((each) => !each.includes("keyEncoding: 'buffer'"))
@@ -275,9 +266,9 @@ function renderExamples(heading: string, { examples }: Doc): string[] {
   return examples.map((example) => note + fence(example, 'ts'))
 }
 
-/** Leaves out former names, and the symbols behind `for await` and `await using`. */
-function isShown({ name, doc }: Member): boolean {
-  return doc.deprecated === undefined && !name.startsWith('[')
+/** Leaves out the symbols behind `for await` and `await using`. */
+function isShown({ name }: Member): boolean {
+  return !name.startsWith('[')
 }
 
 function find<Each extends Member>(all: readonly Each[], name: string): Each {

@@ -133,7 +133,10 @@ export class Operator {
     await this.until(async () => {
       if (isSo(await this.latest())) return true
       try {
-        await this.observer.members({ action: 'change', wish }, { timeoutMs: CALL_TIMEOUT_MS })
+        await this.observer.members(
+          { action: 'change', change: wish },
+          { timeoutMs: CALL_TIMEOUT_MS },
+        )
       } catch (error) {
         const { message } = error as CassioError
         if (message !== said) this.note(`${JSON.stringify(wish)}: ${message}`)

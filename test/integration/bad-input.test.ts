@@ -37,7 +37,7 @@ const VALUE_BYTES = MIB / 2
 const BURST = 90
 const FLAGS = [
   ...['--handshake-timeout-ms', String(HANDSHAKE_TIMEOUT_MS)],
-  ...['--output-pause-bytes', String(MIB), '--output-max-bytes', String(OUTPUT_MAX_BYTES)],
+  ...['--output-pause-bytes', String(MIB), '--output-bytes-max', String(OUTPUT_MAX_BYTES)],
 ]
 
 async function residentBytes({ pid }: NodeProcess): Promise<number> {

@@ -116,12 +116,15 @@ async function joined(cluster, client) {
 }
 
 /** Changes members, and waits until all data is where it is to be. */
-async function change(cluster, client, wish) {
+async function change(cluster, client, request) {
   const bytesBefore = await bytesMoved(cluster, client)
   const micros = () => [...cluster.nodes.values()].reduce((sum, { pid }) => sum + cpuMicros(pid), 0)
   const microsBefore = micros()
   const startedMs = performance.now()
-  const { plan, epoch } = await client.members({ action: 'change', wish }, { timeoutMs: 60_000 })
+  const { plan, epoch } = await client.members(
+    { action: 'change', change: request },
+    { timeoutMs: 60_000 },
+  )
   await until('all data is in its place', async () =>
     (await statuses(cluster, client)).every((each) => each.epoch >= epoch && each.move === null),
   )

@@ -10,7 +10,7 @@ const WAIT_CONNECTIONS = 64
 const LOCK_SECONDS = 30
 const RETRY_MS_MAX = 64
 /** Calls at a fixed rate pile up when a node is late, and are to be counted, not refused. */
-const PATIENT = { timeoutMs: 30_000, maxInFlight: 100_000 }
+const PATIENT = { timeoutMs: 30_000, inFlightMax: 100_000 }
 
 async function cassio(contactPoints, options) {
   const { consistency, checkout = join(__dirname, '../../..'), limits = PATIENT } = options

@@ -100,7 +100,7 @@ function pipelined(verb, valueBytes, depth) {
   return {
     what: `${what}; ${how}`,
     nodes: 1,
-    flags: [...PERIODIC, '--max-value-bytes', '16MiB'],
+    flags: [...PERIODIC, '--value-bytes-max', '16MiB'],
     prepare,
   }
 }
@@ -212,8 +212,8 @@ const moving = (factor) => ({
     await stored(side.keys * factor, KIB)(client, side)
     return async () => {
       const address = await side.cluster.join(side.flags)
-      const wish = { add: [address], replicationFactor: side.cluster.nodes.size }
-      const change = () => client.members({ action: 'change', wish })
+      const request = { add: [address], replicationFactor: side.cluster.nodes.size }
+      const change = () => client.members({ action: 'change', change: request })
       const { epoch } = await until('the node is added', change, { everyMs: 20, withinMs: 60_000 })
       const isDone = (status) => status.epoch >= epoch && status.move === null
       while (!isDone(await client.status(side.addresses[0]))) await sleep(50)

@@ -188,7 +188,7 @@ export type {
   ListKeyspacesOptions,
   UndropKeyspaceOptions,
 } from './admin/keyspaces'
-export type { MembersOptions, MembersWish } from './admin/members'
+export type { MembersOptions } from './admin/members'
 export type { RepairFailure, RepairReport, RepairSummary } from './admin/repair-summary'
 export type { IncrementOptions, UnboundedIncrementOptions } from './atomic/counters'
 export type {
@@ -216,7 +216,7 @@ export type { ClientTlsOptions, CredentialFunction } from './connection/security
 export type { Coordination, OnceOptions } from './coordination/coordination'
 export type { Gate } from './coordination/gate'
 export type { Held, HoldOptions } from './coordination/membership'
-export type { Happening, NextOptions, SignalledEvent, Signals } from './coordination/signals'
+export type { NextOptions, SignalledEvent, Signals } from './coordination/signals'
 export type { WaitOptions } from './coordination/waiting'
 export type { DrainOptions, Worker, Workers } from './coordination/workers'
 export type { ClientCql } from './cql/cql'
@@ -261,7 +261,7 @@ export type { PrefixOptions, TypedClient, TypedTransaction } from './schemas/typ
 export type { ClientSql, SqlBatchOptions, SqlSchemaOptions } from './sql/sql'
 export type { SqlSubscription, SqlSubscriptionEvent } from './sql/sql-subscription'
 export type { Sqlite, SqlOptions, SqlRow, SqlSubscribeOptions, SqlWrite } from './sql/sql-types'
-export type { SqlView, SqlViewCallOptions, SqlViewOptions, SqlViewTerms } from './sql/sql-view'
+export type { SqlView, SqlViewCallOptions, SqlViewOptions } from './sql/sql-view'
 export type { SqlBatchTotals } from './sql/write-in-batches'
 export type { ClientSpan, ClientTracer } from './tracing/tracer'
 export type {

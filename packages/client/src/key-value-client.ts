@@ -335,17 +335,6 @@ export abstract class KeyValueClient {
   update<T = unknown, Next extends T = T>(
     key: Key,
     change: (value: T | undefined) => Next | undefined | PromiseLike<Next | undefined>,
-    options?: UpdateOptions,
-  ): Promise<T | undefined>
-  /** @deprecated Return a `T` or undefined from `change`: its result is stored. */
-  update<T = unknown>(
-    key: Key,
-    change: (value: T | undefined) => unknown,
-    options?: UpdateOptions,
-  ): Promise<T | undefined>
-  update<T>(
-    key: Key,
-    change: (value: T | undefined) => unknown,
     options: UpdateOptions = NO_OPTIONS,
   ): Promise<T | undefined> {
     const { session, atomic } = this.core

@@ -54,10 +54,7 @@ export interface ClientPorts {
   readonly skips?: TimeSkips
 }
 
-/**
- * Options of `new CassioClient()`. All may be left out. If you give an option under both its
- * current and its deprecated name, the two values must be equal.
- */
+/** Options of `new CassioClient()`. All may be left out. */
 export interface ClientOptions {
   /**
    * Nodes to connect to first, as HOST:PORT, or HOST for port 9000. The client learns the others
@@ -145,25 +142,7 @@ export interface ClientOptions {
   readonly tracer?: ClientTracer | undefined
   /** Clock, timers, random numbers and network, for simulations. Default: those of Node. */
   readonly ports?: ClientPorts | undefined
-  /** @deprecated Use `inFlightMax`. */
-  readonly maxInFlight?: number | undefined
-  /** @deprecated Use `inFlightBytesMax`. */
-  readonly maxInFlightBytes?: number | undefined
-  /** @deprecated Use `sendBufferBytesMax`. */
-  readonly sendBufferMaxBytes?: number | undefined
 }
-
-/** Maps an option's current name to its former name, which still works. */
-const FORMER_NAMES = Object.freeze({
-  inFlightMax: 'maxInFlight',
-  inFlightBytesMax: 'maxInFlightBytes',
-  sendBufferBytesMax: 'sendBufferMaxBytes',
-} as const)
-
-type FormerName = (typeof FORMER_NAMES)[keyof typeof FORMER_NAMES]
-type CurrentOptions = Omit<ClientOptions, FormerName>
-
-const RENAMED = Object.entries(FORMER_NAMES) as [keyof typeof FORMER_NAMES, FormerName][]
 
 /** No call may take longer than 10 minutes. */
 export const TIMEOUT_MS_MAX = 600_000
@@ -172,7 +151,7 @@ const KIB = 1024
 const MIB = KIB * KIB
 
 /** Every client option with its default and limits. A test checks the reference docs against it. */
-export const CLIENT_OPTIONS: OptionTable<CurrentOptions> = Object.freeze({
+export const CLIENT_OPTIONS: OptionTable<ClientOptions> = Object.freeze({
   contactPoints: {
     type: 'texts',
     default: [`127.0.0.1:${DEFAULT_PORT}`],
@@ -202,13 +181,8 @@ export const CLIENT_OPTIONS: OptionTable<CurrentOptions> = Object.freeze({
   ports: { type: 'object', optional: true, doc: 'Clock, timers, random and network.' },
 })
 
-const BOTH_NAMES = Object.freeze({
-  ...CLIENT_OPTIONS,
-  ...Object.fromEntries(RENAMED.map(([name, former]) => [former, CLIENT_OPTIONS[name]])),
-}) as OptionTable<ClientOptions>
-
 type Parsed = {
-  readonly [Name in keyof CurrentOptions]-?: Name extends
+  readonly [Name in keyof ClientOptions]-?: Name extends
     | 'datacenter'
     | 'failover'
     | 'keyspace'
@@ -255,15 +229,10 @@ export function parseOptions(options: ClientOptions): ClientSettings {
   const names = [...functionsIn(options), ...(typeof tls === 'boolean' ? (['tls'] as const) : [])]
   const others = Object.fromEntries(names.map((name) => [name, bindContext(options[name])]))
   const rest = { ...options, ...Object.fromEntries(names.map((name) => [name, undefined])) }
-  // Check each value under the name that the caller used, so that an error shows that name.
-  const parsed = withCurrentNames(
-    parseOptionTable<ClientOptions, Parsed>(BOTH_NAMES, rest, 'client', (each) => [
-      ...nameConflicts(options),
-      ...check(each),
-      ...securityViolations({ ...each, ...others }),
-    ]),
-    options,
-  )
+  const parsed = parseOptionTable<ClientOptions, Parsed>(CLIENT_OPTIONS, rest, 'client', (each) => [
+    ...check(each),
+    ...securityViolations({ ...each, ...others }),
+  ])
   const { consistency, readConsistency = consistency, writeConsistency = consistency } = parsed
   const readLevel = ConsistencyLevel[parseConsistencyLevel(readConsistency)]
   const writeLevel = ConsistencyLevel[parseConsistencyLevel(writeConsistency)]
@@ -285,19 +254,6 @@ export function parseOptions(options: ClientOptions): ClientSettings {
 export function completeAddress(text: string): string {
   const isComplete = /:\d+$/.test(text)
   return formatAddress(parseAddress(isComplete ? text : `${text}:${DEFAULT_PORT}`))
-}
-
-/** Copies values that were given under former option names to the current names. */
-function withCurrentNames(parsed: Parsed, given: ClientOptions): Parsed {
-  const values = RENAMED.map(([name, former]) => [name, given[former] ?? parsed[name]])
-  return { ...parsed, ...Object.fromEntries(values) }
-}
-
-function nameConflicts(given: ClientOptions): string[] {
-  return RENAMED.flatMap(([name, former]) => {
-    const values = new Set([given[name], given[former]].filter((each) => typeof each === 'number'))
-    return values.size > 1 ? [`${former} is the former name of ${name}: give only one`] : []
-  })
 }
 
 function check(settings: Parsed): string[] {

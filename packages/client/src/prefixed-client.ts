@@ -136,17 +136,6 @@ export class PrefixedClient {
     key: Key,
     change: (value: T | undefined) => Next | undefined | PromiseLike<Next | undefined>,
     options?: UpdateOptions,
-  ): Promise<T | undefined>
-  /** @deprecated Return a `T` or undefined from `change`: its result is stored. */
-  update<T = unknown>(
-    key: Key,
-    change: (value: T | undefined) => unknown,
-    options?: UpdateOptions,
-  ): Promise<T | undefined>
-  update<T>(
-    key: Key,
-    change: (value: T | undefined) => unknown,
-    options?: UpdateOptions,
   ): Promise<T | undefined> {
     return this.client.update(this.whole(key), change, options)
   }

@@ -98,26 +98,7 @@ describe('client: options', () => {
     expect(completeAddress(text)).toBe(complete)
   })
 
-  describe.each([
-    ['inFlightMax', 'maxInFlight', 7],
-    ['inFlightBytesMax', 'maxInFlightBytes', 100_000],
-    ['sendBufferBytesMax', 'sendBufferMaxBytes', 100_000],
-  ])('%s under its former name %s', (name, former, value) => {
-    it('alone, or with the same value under both: has the same effect', () => {
-      for (const also of [undefined, value]) {
-        expect(parseOptions({ [former]: value, [name]: also })).toMatchObject({ [name]: value })
-      }
-      expect(parseOptions({ [former]: undefined, [name]: value })).toMatchObject({ [name]: value })
-    })
-
-    it('with different values: is refused', () => {
-      const { code, message } = configError({ [former]: value, [name]: value + 1 })
-      expect(code).toBe('CASSIO_CONFIG')
-      expect(message).toContain(`${former} is the former name of ${name}`)
-    })
-
-    it('outside its limits: the error has the name that was given', () => {
-      expect(configError({ [former]: -1 }).message).toContain(`${former} must be an integer`)
-    })
+  it('client: the words of an option in another order: refused, with its name', () => {
+    expect(configError({ maxInFlight: 7 }).message).toContain('(did you mean inFlightMax?)')
   })
 })

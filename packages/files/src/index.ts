@@ -14,7 +14,6 @@ export {
 } from './bucket/copy-record'
 export { linkFile } from './bucket/link-file'
 export type { StoredFile } from './commit'
-export * from './compat/deprecated'
 export {
   aliasKey,
   CHUNK_KEYS,

@@ -30,7 +30,6 @@ export {
   type JoinFunction,
   type LaneOptions,
   NODE_OPTION_TABLE,
-  NODE_OPTIONS,
   type NodeOptions,
   type NodeSettings,
   ownMachineAddress,

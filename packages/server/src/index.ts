@@ -22,7 +22,6 @@ export {
   loadMachineRules,
   loadSalvage,
   NODE_OPTION_TABLE,
-  NODE_OPTIONS,
   type Node,
   type NodeOptions,
   type NodeSettings,
@@ -37,7 +36,6 @@ export {
   VERSION,
 } from '@cassiopeia/kv'
 export { CassioError, ERROR_CODES, type ErrorCode } from '@cassiopeia/protocol'
-export { DECODERS } from './compat/decoders'
 export { startNode } from './layers/start-node'
 export type { ClusterOptions, SimulatedClusterOptions } from './testing/cluster-options'
 export type { LoopbackCluster } from './testing/loopback-cluster'

@@ -65,7 +65,7 @@ class Site {
     await simulation.run(client.connect())
     await simulation.run(client.set('order', 'paid'))
     const add = addresses.slice(shape.founders)
-    await simulation.run(client.members({ action: 'change', wish: { add } }))
+    await simulation.run(client.members({ action: 'change', change: { add } }))
     await simulation.advance(500)
     return client
   }
@@ -150,7 +150,9 @@ describe('founders without their disks', () => {
     expect(nodes[0]!.unreadiness('QUORUM')).toMatch('has to replace the former member')
 
     const replace = [{ old, by: nodes[0]!.nodeId }]
-    const { epoch } = await simulation.run(client.members({ action: 'change', wish: { replace } }))
+    const { epoch } = await simulation.run(
+      client.members({ action: 'change', change: { replace } }),
+    )
     await simulation.runUntil(() => nodes[0]!.epoch >= epoch, 5_000)
     expect(nodes[0]!.unreadiness('QUORUM')).toMatch('still being copied')
     await simulation.runUntil(() => nodes[0]!.unreadiness('QUORUM') === undefined, 60_000)

@@ -108,11 +108,6 @@ export function nodeFlags(table: NodeOptionTable): NodeFlag[] {
   })
 }
 
-/** Returns the flag's name in earlier releases, if any. That name is still accepted. */
-export function formerNameOf({ row }: Pick<NodeFlag, 'row'>): string | undefined {
-  return row.formerName && kebabCase(row.formerName)
-}
-
 function commandFlag(option: string, value: string, row: OptionRow): NodeFlag {
   return { name: kebabCase(option), value, option, summary: summaryOf(row, option), row }
 }

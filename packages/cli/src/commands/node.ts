@@ -21,6 +21,7 @@ import { ExitCode } from '../process/exit-codes'
 import { type Io, say } from '../process/io'
 import { restartNode } from '../process/restart'
 import { onStopSignal } from '../process/signals'
+import { checkVariables } from '../settings/check-variables'
 import { readSettings } from '../settings/read-settings'
 import { CORES, nodeFlags, parseNodeFlags, SPREADS } from './node-flags'
 import { type LogFlags, type NodeLog, oneOf, openNodeLog } from './node-log'
@@ -77,6 +78,7 @@ async function runMachine(
   const { logger } = log
   guardProcess(log)
   logger.info('starting', { version: readVersion(), node: process.version, data: flags.data })
+  for (const warning of checkVariables(io.environment)) logger.warn(warning)
   const stopping = stopRequested(logger)
   const options = readOptions(flags, io, logger, secrets)
   const { memory } = parseNodeOptions(options)

@@ -1,10 +1,10 @@
+import type { MembersOptions } from '@cassiopeia/client'
 import { processClock, type RetryClock, RetryPolicy } from '@cassiopeia/env'
 import {
   asUnknown,
   type CassioError,
   isTransient,
   type MembersAnswer,
-  type MembersParams,
 } from '@cassiopeia/protocol'
 import type { CallRequest, VerbClient } from '../verbs/client'
 
@@ -22,7 +22,7 @@ const ELECTION_MS = 8_000
  */
 export function askVoters(
   client: Pick<VerbClient, 'members'>,
-  params: MembersParams,
+  params: MembersOptions,
   request: CallRequest,
   clock: RetryClock = processClock,
 ): Promise<MembersAnswer> {

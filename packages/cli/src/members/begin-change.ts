@@ -21,12 +21,12 @@ export async function beginChange(
   let { epoch } = agreed
   for (let attempt = 1; ; attempt += 1) {
     try {
-      return await askVoters(client, { action: 'change', wish: requested, epoch }, request)
+      return await askVoters(client, { action: 'change', change: requested, epoch }, request)
     } catch (error) {
       if (!(error instanceof CassioError) || error.code !== 'CASSIO_STALE_MAP' || error.isFinal)
         throw withAdviceIfUnknown(error)
       // If the nodes refuse the change itself, this call throws their error.
-      const planned = await askVoters(client, { action: 'plan', wish: requested }, request)
+      const planned = await askVoters(client, { action: 'plan', change: requested }, request)
       if (planned.epoch === epoch || attempt === ATTEMPTS_MAX) throw error
       if (!isAlike(planned, agreed)) return undefined
       epoch = planned.epoch

@@ -1,12 +1,6 @@
 import type { Command, Option } from 'commander'
 import { addHelpAll, addToList, configOption, withEnvironment } from '../commands/common-options'
-import {
-  attributeName,
-  COMMAND_FLAGS,
-  formerNameOf,
-  nodeFlags,
-  withoutOverruled,
-} from '../commands/node-flags'
+import { COMMAND_FLAGS, nodeFlags, withoutOverruled } from '../commands/node-flags'
 import type { Io } from '../process/io'
 import { beginProgram, type Finish } from './begin-program'
 
@@ -63,18 +57,13 @@ could not start or continue because of a passing problem: start it again.
   if (!withFlags) return
   const { NODE_OPTION_TABLE } = require('@cassiopeia/server') as typeof import('@cassiopeia/server')
   const rareOptions: Option[] = []
-  for (const flag of [...COMMAND_FLAGS, ...nodeFlags(NODE_OPTION_TABLE)]) {
-    const { name, value, summary, row } = flag
+  for (const { name, value, summary, row } of [...COMMAND_FLAGS, ...nodeFlags(NODE_OPTION_TABLE)]) {
     const shown = row.type === 'flag' ? `[${value}]` : `<${value}>`
     const option = withEnvironment(`--${name} ${shown}`, name, summary)
     // Repeating one of these flags adds to a list. For other flags, the last value wins.
     if (REPEATABLE.includes(name)) option.argParser(addToList)
     command.addOption(option)
     if (!USUAL_FLAGS.includes(name)) rareOptions.push(option)
-    const former = formerNameOf(flag)
-    if (former === undefined) continue
-    command.addOption(withEnvironment(`--${former} ${shown}`, former, summary).hideHelp())
-    command.hook('preAction', () => adopt(command, attributeName(former), attributeName(name)))
   }
   addHelpAll(command, rareOptions)
 }
@@ -88,17 +77,6 @@ const USUAL_FLAGS: readonly string[] = Object.freeze([
   ...['cores', 'sync', 'total-memory-bytes', 'nodes-on-machine', 'value-bytes-max', 'files'],
   ...['read-only', 'rejoin', 'recover', 'feature-level-max'],
 ])
-
-/**
- * Copies a value given under an option's former name to its present name. If both names have a
- * value, a flag wins over an environment variable. In a tie, the present name wins.
- */
-function adopt(command: Command, former: string, present: string): void {
-  const source = command.getOptionValueSource(former)
-  const rival = command.getOptionValueSource(present)
-  if (source === undefined || rival === 'cli' || rival === source) return
-  command.setOptionValueWithSource(present, command.getOptionValue(former), source)
-}
 
 const REPEATABLE: readonly string[] = Object.freeze([
   'secret-file-also',

@@ -1,10 +1,8 @@
 import { nodePorts } from '@cassiopeia/env'
-import { nearest } from '@cassiopeia/protocol'
 import { NODE_OPTION_TABLE, type NodeSettings } from '@cassiopeia/server'
 import {
   attributeName,
   environmentName,
-  formerNameOf,
   type NodeFlag,
   parseFlag,
   showValue,
@@ -14,6 +12,7 @@ import { renderTable } from '../output/table'
 import { renderMessage } from '../output/value'
 import { ExitCode } from '../process/exit-codes'
 import { type Io, say } from '../process/io'
+import { checkVariables } from './check-variables'
 import { allFlags, type Texts } from './node-settings'
 import { type CheckedSettings, readSettings } from './read-settings'
 
@@ -36,23 +35,18 @@ interface Effective {
 export async function checkConfig(given: Texts, sourceOf: ValueSource, io: Io): Promise<number> {
   const checked = await readSettings(given, io.environment)
   await checkTlsFiles(checked.parsed, io)
-  const flags = allFlags(NODE_OPTION_TABLE)
-  const found = flags.map((flag) => ({ flag, setting: effective(flag, checked, sourceOf) }))
+  const settings = allFlags(NODE_OPTION_TABLE).map((flag) => effective(flag, checked, sourceOf))
   const secretFrom = describeSecret(checked)
-  for (const note of misspeltVariables(io.environment)) say(io, note)
+  for (const note of checkVariables(io.environment)) say(io, `note: ${note}`)
   const file = given.config ?? null
   if (given.json) {
-    // A renamed setting is also listed under its former name, which programs may still look for.
-    const settings = found.flatMap(({ flag, setting }) =>
-      namesOf(flag).map((name) => ({ ...setting, name })),
-    )
     io.output.write(`${JSON.stringify({ file, secret: secretFrom, settings })}\n`)
     return ExitCode.ok
   }
-  const rows = found.map(({ flag, setting }) => [
+  const rows = settings.map((setting) => [
     setting.name,
     renderMessage(showValue(setting.name, setting.value)),
-    renderSource({ ...setting, name: givenName(flag, given) }, file),
+    renderSource(setting, file),
   ])
   const columns = [{ title: 'SETTING' }, { title: 'VALUE' }, { title: 'FROM' }]
   io.output.write(`${renderTable(columns, rows, io.outputStyle)}\n\n`)
@@ -99,65 +93,11 @@ function effective(
 
 const ADDRESSES: readonly string[] = Object.freeze(['listen', 'advertise', 'members'])
 
-/** Returns a flag's name and, if the flag was renamed, its former name. */
-function namesOf(flag: NodeFlag): string[] {
-  const former = formerNameOf(flag)
-  return former === undefined ? [flag.name] : [flag.name, former]
-}
-
-/** Returns the name, present or former, under which the user gave this setting. */
-function givenName(flag: NodeFlag, given: Texts): string {
-  const text = given[attributeName(flag.name)]
-  return namesOf(flag).findLast((name) => given[attributeName(name)] === text)!
-}
-
 function renderSource({ name, from, line }: Effective, file: string | null): string {
   if (from === 'flag') return `--${name}`
   if (from === 'environment') return environmentName(name)
   return from === 'file' ? `${file}:${line}` : from
 }
-
-/**
- * Returns a warning for each unknown CASSIO_* variable that resembles a known one. Other unknown
- * variables cause no warning, because Kubernetes may set them.
- */
-function misspeltVariables(environment: Texts): string[] {
-  const flags = allFlags(NODE_OPTION_TABLE)
-  const known = flags.map(({ name }) => environmentName(name))
-  const accepted = [...flags.flatMap(namesOf).map(environmentName), ...OTHER_VARIABLES]
-  return Object.keys(environment).flatMap((name) => {
-    if (!name.startsWith('CASSIO_') || accepted.includes(name)) return []
-    // The user may have used the option's internal name, such as `replicationFactor` for `rf`.
-    const word = name.slice('CASSIO_'.length).replaceAll('_', '').toLowerCase()
-    const meant = flags.findIndex(({ option }) => option.toLowerCase() === word)
-    const near = known[meant] ?? nearest(name, known)
-    return near === undefined ? [] : [`note: ${name} is not used; did you mean ${near}?`]
-  })
-}
-
-/** Valid variables that are not node options: they configure the command line or S3. */
-const OTHER_VARIABLES: readonly string[] = Object.freeze(
-  [
-    'SECRET',
-    'CONFIG',
-    'CONTACT',
-    'URL',
-    'CONSISTENCY',
-    'TIMEOUT_MS',
-    'HISTORY',
-    'DEBUG',
-    'USER',
-    'PASSWORD',
-    'PASSWORD_FILE',
-    'TOKEN',
-    'TOKEN_FILE',
-    'TLS_SERVERNAME',
-    'S3_ADDRESSING',
-    'S3_ENCRYPTION',
-    'S3_KMS_KEY',
-    'S3_STORAGE_CLASS',
-  ].map((name) => `CASSIO_${name}`),
-)
 
 function describeSecret({ texts, parsed }: CheckedSettings<Texts>): string | null {
   if (parsed.secret === undefined) return null

@@ -123,7 +123,6 @@ class SettingsReader {
     const names = flags.flatMap((flag) => [
       [normalizedName(flag.option), flag] as const,
       [normalizedName(flag.name), flag] as const,
-      [normalizedName(flag.row.formerName ?? flag.name), flag] as const,
     ])
     this.byName = new Map(names)
   }

@@ -18,8 +18,6 @@ describe('cassio node --check-config', () => {
   afterEach(() => {
     rmSync(directory, { recursive: true })
     delete process.env.CASSIO_RACK
-    delete process.env.CASSIO_MAX_VALUE_BYTES
-    delete process.env.CASSIO_VALUE_BYTES_MAX
     delete process.env.CASSIO_MEMBERS
   })
 
@@ -39,17 +37,21 @@ describe('cassio node --check-config', () => {
     return Object.fromEntries(answer.settings.map(({ name, ...rest }) => [name, rest]))
   }
 
-  test('the former name of an option: works in the file, as a variable and as a flag', async () => {
-    const setting = async (...args: string[]) => (await settings(...args))['value-bytes-max']
+  test("a setting's words in another order: refused in the file and as a variable", async () => {
+    const run = async (variables: Record<string, string>) => {
+      const io = fakeIo('', { CASSIO_MAX_VALUE_BYTES: '2KiB', ...variables })
+      return [await main(['node', '--check-config', '--config', file], io), io.err()]
+    }
+    expect(await run({})).toEqual([2, expect.stringMatching('rename it to CASSIO_VALUE_BYTES_MAX')])
+    expect(await run({ CASSIO_VALUE_BYTES_MAX: '2KiB' })).toEqual([
+      0,
+      expect.stringMatching('CASSIO_MAX_VALUE_BYTES is not used'),
+    ])
     writeFileSync(file, `${NODE}max-value-bytes: 1KiB\n`)
-    expect(await setting()).toEqual({ value: 1_024, from: 'file', line: 5 })
-    process.env.CASSIO_MAX_VALUE_BYTES = '2KiB'
-    expect(await setting()).toEqual({ value: 2_048, from: 'environment' })
-    expect((await check()).out).toMatch(/value-bytes-max +2\S*KiB +CASSIO_MAX_VALUE_BYTES/)
-    process.env.CASSIO_VALUE_BYTES_MAX = '3KiB'
-    expect(await setting()).toEqual({ value: 3_072, from: 'environment' })
-    expect(await setting('--max-value-bytes', '4KiB')).toEqual({ value: 4_096, from: 'flag' })
-    expect((await settings())['max-value-bytes']).toEqual(await setting())
+    expect(await check()).toMatchObject({
+      exitCode: 2,
+      err: expect.stringMatching('value-bytes-max'),
+    })
   })
 
   test('precedence: flags, then variables, then the file', async () => {
@@ -154,6 +156,5 @@ test('every flag of cassio node: is a setting, or concerns the command alone', (
   const others = node.options
     .map((option) => option.long!.slice(2))
     .filter((name) => !settings.includes(name))
-  const formerNames = ['max-clock-ahead-ms', 'max-value-bytes', 'output-max-bytes']
-  expect(others.sort()).toEqual(['check-config', 'config', 'help-all', 'json', ...formerNames])
+  expect(others.sort()).toEqual(['check-config', 'config', 'help-all', 'json'])
 })

@@ -21,9 +21,6 @@ export interface SignalledEvent<Details = unknown> {
   readonly details?: Details
 }
 
-/** @deprecated Use `SignalledEvent`. */
-export type Happening<Details = unknown> = SignalledEvent<Details>
-
 /**
  * An event that can occur again and again. If it occurs several times in quick succession, waiting
  * programs may see only the latest.

@@ -41,9 +41,6 @@ export interface SqlViewCallOptions {
   readonly after?: string | readonly string[] | undefined
 }
 
-/** @deprecated Use `SqlViewCallOptions`. */
-export type SqlViewTerms = SqlViewCallOptions
-
 const READY_MS = 600_000
 const LIMITS: readonly (keyof SqlLimits)[] = [
   'bytesMax',

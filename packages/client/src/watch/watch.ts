@@ -62,13 +62,8 @@ export interface WatchOptions {
 
 /** A change of a key, or a gap: a notice that changes may be missing. */
 export type WatchEvent<T = unknown, K = string> = {
-  /**
-   * Pass it as `from` to continue after this event, also in another process. Every event of a watch
-   * has it; only events that you make yourself, as in tests, may lack it.
-   */
-  readonly cursor?: string
-  /** @deprecated Use `cursor`. */
-  readonly place: string
+  /** Pass it as `from` to continue after this event, also in another process. */
+  readonly cursor: string
 } & (
   | {
       /** A key has a new value. */
@@ -162,7 +157,7 @@ export class Watch<T = unknown, K = string> extends WatchIterator<ReceivedWatchE
     if (gap !== undefined) {
       if (wallMs !== undefined) this.forgetIfAhead(wallMs)
       // The gap covers the changes of its answer too. An earlier cursor would lead to it again.
-      this.events.push({ type: 'gap', reason: gap, cursor, place: cursor })
+      this.events.push({ type: 'gap', reason: gap, cursor })
     }
     const changes: (StampedKey & { readonly at: number; readonly hasValue: boolean })[] = []
     for (let at = 0; at < cells.length; at += cellSize(cells, at)) {
@@ -189,7 +184,6 @@ export class Watch<T = unknown, K = string> extends WatchIterator<ReceivedWatchE
       key: this.rename(key) as K,
       stamp: formatStamp(cells, at + CELL_STAMP_AT),
       cursor,
-      place: cursor,
     }
     if (isTombstone(cells, at)) return { type: 'delete', ...known }
     const expiresAtMs = cellExpiryMs(cells, at)

@@ -117,7 +117,7 @@ describe('client: members', () => {
     const answer = { epoch: 2, move: MOVE }
     const asked = serveMembers(world, (request) => request.result(answer))
     expect(await world.run(client.members())).toEqual(answer)
-    const change = { action: 'change', wish: { add: ['n4:9000'] }, epoch: 1 } as const
+    const change = { action: 'change', change: { add: ['n4:9000'] }, epoch: 1 } as const
     expect(await world.run(client.members(change))).toEqual(answer)
     expect(asked).toEqual([{ action: 'progress' }, change])
   })
@@ -129,8 +129,8 @@ describe('client: members', () => {
     const asked = serveMembers(world, (request) => {
       request.fault(new CassioError('CASSIO_REFUSED', message))
     })
-    const wish = { remove: ['10.0.0.5:9000'] }
-    const error = await world.failure(client.members({ action: 'plan', wish }))
+    const change = { remove: ['10.0.0.5:9000'] }
+    const error = await world.failure(client.members({ action: 'plan', change }))
     expect(error).toMatchObject({ code: 'CASSIO_REFUSED', message, applied: 'none' })
     expect(asked).toHaveLength(1)
   })
@@ -165,7 +165,7 @@ describe('client: members', () => {
     const asked = serveMembers(world, (request) => {
       request.fault(new CassioError('CASSIO_STALE_MAP', 'made at epoch 41, now it is 43'))
     })
-    const change = { action: 'change', wish: {}, epoch: 41 } as const
+    const change = { action: 'change', change: {}, epoch: 41 } as const
     const { ms, result } = await world.timed(() => client.members(change).catch((error) => error))
     expect([result.code, ms < 20, asked]).toEqual(['CASSIO_STALE_MAP', true, [change]])
   })
@@ -175,7 +175,7 @@ describe('client: members', () => {
     const client = await world.connected()
     const asked = serveMembers(world, (request) => request.session.node.ports.timers)
     for (const node of world.all) node.onPing = () => {}
-    const error = await world.failure(client.members({ action: 'change', wish: {} }))
+    const error = await world.failure(client.members({ action: 'change', change: {} }))
     expect(error).toMatchObject({ code: 'CASSIO_TIMEOUT', applied: 'unknown' })
     expect(asked).toHaveLength(1)
   })
@@ -191,26 +191,11 @@ describe('client: members', () => {
   })
 })
 
-describe('client: members: `change` and its former name `wish`', () => {
+it('client: members: `change`: nodes get it as the field `wish`', async () => {
   const change = { add: ['n4:9000'], replicationFactor: 3 }
-
-  it('either, or both with the same content: nodes get the field that they know', async () => {
-    const world = await World.make()
-    const asked = serveMembers(world, (request) => request.result({ epoch: 1, move: null }))
-    const client = await world.connected()
-    const same = { replicationFactor: 3, add: ['n4:9000'] }
-    for (const names of [{ change }, { wish: change }, { change, wish: same }]) {
-      await world.run(client.members({ action: 'plan', ...names }))
-    }
-    expect(asked).toEqual(Array(3).fill({ action: 'plan', wish: change }))
-  })
-
-  it('both, with different contents: refused, and nothing is sent', async () => {
-    const world = await World.make()
-    const asked = serveMembers(world, (request) => request.result({ epoch: 1, move: null }))
-    const client = await world.connected()
-    const call = client.members({ action: 'change', change, wish: { drain: ['n1:9000'] } })
-    await expect(call).rejects.toThrow(TypeError)
-    expect(asked).toEqual([])
-  })
+  const world = await World.make()
+  const asked = serveMembers(world, (request) => request.result({ epoch: 1, move: null }))
+  const client = await world.connected()
+  await world.run(client.members({ action: 'plan', change }))
+  expect(asked).toEqual([{ action: 'plan', wish: change }])
 })

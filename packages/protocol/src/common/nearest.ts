@@ -12,7 +12,22 @@ export function nearest(text: string, names: readonly string[]): string | undefi
     }
   }
   // If no name is similar, accept a prefix: `con` for `consistency`, or `delete` for `del`.
-  return best ?? names.find((name) => typed.length > 1 && isEitherAPrefix(name, typed))
+  const isAbbreviated = (name: string) => typed.length > 1 && isEitherAPrefix(name, typed)
+  return best ?? withSameWords(text, names) ?? names.find(isAbbreviated)
+}
+
+/** The name that has the words of `text` in any order: `valueBytesMax` for `max-value-bytes`. */
+export function withSameWords(text: string, names: readonly string[]): string | undefined {
+  const words = sortedWords(text)
+  return names.find((name) => sortedWords(name) === words)
+}
+
+function sortedWords(name: string): string {
+  const words = name.split(/[-_]|(?<=[a-z])(?=[A-Z])/)
+  return words
+    .map((word) => word.toLowerCase())
+    .sort()
+    .join(' ')
 }
 
 /** The fewest insertions, deletions, replacements and adjacent swaps that turn `a` into `b`. */

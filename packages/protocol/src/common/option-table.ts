@@ -1,10 +1,9 @@
 import { CassioError } from './errors'
+import { nearest } from './nearest'
 
 /** One option: its type, limits, default and meaning. */
 export type OptionRow = {
   readonly doc: string
-  /** The name that earlier releases gave the option. It is still accepted. */
-  readonly formerName?: string
 } & (
   | { readonly type: 'text'; readonly default?: string; readonly optional?: boolean }
   | { readonly type: 'texts'; readonly default?: readonly string[]; readonly optional?: boolean }
@@ -28,8 +27,7 @@ export type OptionRow = {
 export type OptionTable<Options> = { readonly [Name in keyof Options]-?: OptionRow }
 
 /**
- * Fills in defaults and checks all values. Unknown names are violations too. An option that was
- * renamed is in the result under both names.
+ * Fills in defaults and checks all values. Unknown names are violations too.
  * @param what The name of the thing for the error message, such as 'store'.
  * @param check Finds violations that concern several options. It also gets values that have failed
  *   their own check.
@@ -45,23 +43,18 @@ export function parseOptionTable<Options extends object, Settings>(
     throw wrongOptions(what, ['expected an object, not text or a list'])
   const rows = table as Readonly<Record<string, OptionRow>>
   const given = options as Readonly<Record<string, unknown>>
-  const formerNames = Object.values(rows).map(({ formerName }) => formerName)
   const violations = Object.keys(given)
-    .filter((name) => !Object.hasOwn(rows, name) && !formerNames.includes(name))
-    .map((name) => `${name} is not an option of a ${what}`)
+    .filter((name) => !Object.hasOwn(rows, name))
+    .map((name) => {
+      const meant = nearest(name, Object.keys(rows))
+      return `${name} is not an option of a ${what}${meant ? ` (did you mean ${meant}?)` : ''}`
+    })
   const settings: Record<string, unknown> = {}
   for (const [name, row] of Object.entries(rows)) {
-    const { formerName = name } = row
-    const former = given[formerName] ?? undefined
-    const value = given[name] ?? former ?? ('default' in row ? row.default : undefined)
+    const value = given[name] ?? ('default' in row ? row.default : undefined)
     const violation = violationOf(row, value)
-    const isFormer = former !== undefined && given[name] === undefined
-    if (violation !== undefined) violations.push(`${isFormer ? formerName : name} ${violation}`)
-    if (former !== undefined && !Object.is(former, value)) {
-      violations.push(`${formerName} is the former name of ${name}; give only ${name}`)
-    }
+    if (violation !== undefined) violations.push(`${name} ${violation}`)
     settings[name] = value
-    settings[formerName] = value
   }
   if (check !== undefined) violations.push(...check(settings as Settings))
   if (violations.length > 0) throw wrongOptions(what, violations)

@@ -1,5 +1,5 @@
 import type { TuningChoice } from '@cassiopeia/env'
-import { NODE_OPTIONS, type NodeOptions } from '@cassiopeia/kv'
+import { NODE_OPTION_TABLE, type NodeOptions } from '@cassiopeia/kv'
 import { nearest, wrongOptions } from '@cassiopeia/protocol'
 
 /** Options of a node that the test cluster sets itself. */
@@ -96,7 +96,7 @@ function givenNames(options: object): string[] {
 }
 
 function hintFor(name: string): string {
-  const near = nearest(name, [...CLUSTER_OPTIONS, ...Object.keys(NODE_OPTIONS)])
+  const near = nearest(name, [...CLUSTER_OPTIONS, ...Object.keys(NODE_OPTION_TABLE)])
   if (near === undefined || OVERWRITTEN.includes(near)) {
     return `its options: ${CLUSTER_OPTIONS.join(', ')}`
   }

@@ -84,7 +84,7 @@ export function watchForStop(directory: string, report: (line: string) => void):
 
 async function begin(client: VerbClient, requested: MembersRequest, signal: AbortSignal) {
   for (;;) {
-    const planned = await askVoters(client, { action: 'plan', wish: requested }, { signal })
+    const planned = await askVoters(client, { action: 'plan', change: requested }, { signal })
     signal.throwIfAborted()
     // Without the answer, the command could not say whether the change has begun.
     const begun = await beginChange(client, requested, planned, { signal: NEVER_ABORTED })

@@ -142,11 +142,11 @@ async function list(call: VerbCall): Promise<VerbOutcome> {
 }
 
 /** Needs no confirmation, because no data moves before the time has passed. */
-async function setRemoval(call: VerbCall, wish: MembersRequest): Promise<VerbOutcome> {
+async function setRemoval(call: VerbCall, change: MembersRequest): Promise<VerbOutcome> {
   if (call.input.flag('plan'))
     throw invalid('--remove-dead-after moves no data, so it has no --plan')
   const client = await call.connect()
-  const answer = await askVoters(client, { action: 'change', wish }, call.request)
+  const answer = await askVoters(client, { action: 'change', change }, call.request)
   const { epoch, removeDeadAfterMs = null } = answer
   await call.print(renderRemovalSetting(answer), { epoch, removeDeadAfterMs })
   return 'found'
@@ -162,7 +162,7 @@ async function change(call: VerbCall, given: MembersRequest): Promise<VerbOutcom
   const client = await call.connect()
   const requested = withWholeAddresses(given, client.clusterMap().members)
   for (;;) {
-    const planned = await askVoters(client, { action: 'plan', wish: requested }, call.request)
+    const planned = await askVoters(client, { action: 'plan', change: requested }, call.request)
     const plan = planByMachine(planned.plan!, client.clusterMap().members)
     await print(renderMembersPlan(plan, style), toJson(planned))
     if (input.flag('plan')) return 'found'

@@ -50,7 +50,7 @@ export const watch: Verb = {
     })
     let count = 0
     for await (const event of untilInterrupted(events, signal)) {
-      const { place } = event
+      const { cursor: place } = event
       if (event.type === 'gap') {
         note(`changes may be missing here: ${event.reason}`, {
           type: 'gap',

@@ -205,10 +205,10 @@ describe('verbs: members', () => {
       '[#########---------------]  39%  1,210 of 3,072 replicas  48 MiB/s  3m left  ' +
         '12 wait for 127.0.0.1:9002: it is down',
     ])
-    const wish = { add: ['127.0.0.1:9003'], drain: ['127.0.0.1:9000'] }
+    const change = { add: ['127.0.0.1:9003'], drain: ['127.0.0.1:9000'] }
     expect(asked.slice(0, 2)).toEqual([
-      { action: 'plan', wish },
-      { action: 'change', wish, epoch: 41 },
+      { action: 'plan', change },
+      { action: 'change', change, epoch: 41 },
     ])
   })
 
@@ -237,7 +237,7 @@ describe('verbs: members', () => {
       'members --add a:1 b:1,c:1 --add d:1 --remove 7f3a --replace e:1=f:1 --weight a:1=2 b:1=3 ' +
       '--rf 5 --accept-loss --plan'
     expect((await run(line, { client })).outcome).toBe('found')
-    const wish = {
+    const change = {
       add: ['a:1', 'b:1', 'c:1', 'd:1'],
       remove: ['7f3a'],
       replace: [{ old: 'e:1', by: 'f:1' }],
@@ -248,7 +248,7 @@ describe('verbs: members', () => {
       replicationFactor: 5,
       acceptLoss: true,
     }
-    expect(asked).toEqual([{ action: 'plan', wish }])
+    expect(asked).toEqual([{ action: 'plan', change }])
   })
 
   test.each(['', 'no', 'n'])('%j: changes nothing, and exits with 1', async (said) => {
@@ -396,12 +396,12 @@ describe('verbs: members', () => {
       })
       const { outcome, text } = await run('members --rf 2 --yes', { client })
       expect([outcome, text.trim().split('\n').at(-1)]).toEqual(['found', 'all data is in place'])
-      const wish = { replicationFactor: 2 }
+      const change = { replicationFactor: 2 }
       expect(asked.slice(0, 4)).toEqual([
-        { action: 'plan', wish },
-        { action: 'plan', wish },
-        { action: 'change', wish, epoch: 41 },
-        { action: 'change', wish, epoch: 41, isRepeat: true },
+        { action: 'plan', change },
+        { action: 'plan', change },
+        { action: 'change', change, epoch: 41 },
+        { action: 'change', change, epoch: 41, isRepeat: true },
       ])
     },
   )
@@ -452,7 +452,7 @@ describe('verbs: members', () => {
     }
     const options = '--add west --rf west=3,east=0 --home west --lost north --place a:1=west/a'
     const { text } = await run(`members ${options} --plan`, { client })
-    expect(asked[0]!.wish).toEqual({
+    expect(asked[0]!.change).toEqual({
       add: ['west'],
       factors: { west: 3, east: 0 },
       home: ['west'],
@@ -474,6 +474,6 @@ describe('verbs: members', () => {
     client.onMembers = serve(asked)
     await run('members --drain 10.0.0.1 --replace b=c:1 --plan', { client })
     const replace = [{ old: 'B:9000', by: 'c:1' }]
-    expect(asked[0]!.wish).toEqual({ drain: ['10.0.0.1:9000'], replace })
+    expect(asked[0]!.change).toEqual({ drain: ['10.0.0.1:9000'], replace })
   })
 })

@@ -11,9 +11,9 @@ import { fakeIo } from '../../fake-io'
 
 const place = 'p1'
 const EVENTS: readonly WatchEvent<unknown, Buffer>[] = [
-  { type: 'set', key: Buffer.from('a'), value: 'x\u001b', stamp: STAMP, place },
-  { type: 'gap', reason: 'nodes have begun anew', place },
-  { type: 'delete', key: Buffer.from([0xff]), stamp: STAMP, place },
+  { type: 'set', key: Buffer.from('a'), value: 'x\u001b', stamp: STAMP, cursor: place },
+  { type: 'gap', reason: 'nodes have begun anew', cursor: place },
+  { type: 'delete', key: Buffer.from([0xff]), stamp: STAMP, cursor: place },
 ]
 
 function hostOf(client: FakeClient, out: string[], notes: string[] = []): VerbHost {

@@ -51,23 +51,24 @@ export const SHORTCUTS = [
   'moves.ingest',
 ] as const
 
-/** Shortcuts of earlier releases. `shortcutsOff` accepts their names, which have no effect. */
-export const FORMER_SHORTCUTS: readonly string[] = [
-  'moves.sums',
-  'paxos.peer-batches',
-  'paxos.spare-replicas',
-  'sql.by-key',
-]
-
 export type Shortcut = (typeof SHORTCUTS)[number]
 
 export function usesShortcut(ports: Pick<Ports, 'tuning'>, shortcut: Shortcut): boolean {
   return tuningOf(ports).uses(shortcut)
 }
 
-/** Returns a copy of `ports` for which `usesShortcut` is false for the named shortcuts. */
+/**
+ * Returns a copy of `ports` for which `usesShortcut` is false for the named shortcuts. An unknown
+ * name only causes a warning: no answer depends on a shortcut, and any release may remove one.
+ */
 export function withoutShortcuts(ports: Ports, names: readonly string[]): Ports {
   if (names.length === 0) return ports
+  const unknown = names.filter((name) => !SHORTCUTS.some((each) => each === name))
+  if (unknown.length > 0) {
+    ports.logger.warn(`shortcutsOff: there is no shortcut ${unknown.join(', ')}`, {
+      advice: `The shortcuts are ${SHORTCUTS.join(', ')}.`,
+    })
+  }
   const given = tuningOf(ports)
   const tuning: Tuning = {
     threshold: (name, usual, min) => given.threshold(name, usual, min),

@@ -21,7 +21,6 @@ const FULL_SIZES = {
   operationBytesMax: 256 * MIB,
   answerBytesMax: 128 * MIB,
   outputBytesMax: 64 * MIB,
-  outputMaxBytes: 64 * MIB,
   sqlBytesMax: 512 * MIB,
 }
 
@@ -85,7 +84,7 @@ test('memory plan: given budgets: keep their sizes, and the others adapt', () =>
     memoryBytesMax: 500 * MIB + 1,
     operationBytesMax: 1024,
     answerBytesMax: 20 * MIB,
-    outputMaxBytes: 2 * MIB,
+    outputBytesMax: 2 * MIB,
     sqlBytesMax: MIB,
   }
   const settings = settingsOf({ ...given, totalMemoryBytes: GIB })

@@ -1,10 +1,12 @@
+import type { Ports } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
-import { NODE_OPTION_TABLE, NODE_OPTIONS } from '@cassiopeia/server'
+import { NODE_OPTION_TABLE } from '@cassiopeia/server'
 import {
   type NodeOptions,
   parseNodeOptions,
   withOwnAddress,
 } from '../../../src/base/common/options'
+import { withoutShortcuts } from '../../../src/base/common/shortcuts'
 
 const OPTIONS: NodeOptions = {
   listen: '127.0.0.1:9000',
@@ -24,11 +26,14 @@ function violations(changes: object): string {
 }
 
 describe('node options', () => {
-  it('node options: shortcutsOff: removed shortcuts are accepted, and unknown names are not', () => {
-    const paxos = ['peer-batches', 'spare-replicas']
-    const removed = [...paxos.map((name) => `paxos.${name}`), 'moves.sums', 'sql.by-key']
-    expect(violations({ shortcutsOff: removed })).toBe('')
-    expect(violations({ shortcutsOff: ['sql.by-name'] })).toMatch("no shortcut 'sql.by-name'")
+  it('node options: shortcutsOff: an unknown name is accepted, with a warning', () => {
+    const shortcutsOff = ['moves.copy', 'sql.by-name']
+    expect(violations({ shortcutsOff })).toBe('')
+    const warn = jest.fn()
+    withoutShortcuts({ logger: { warn } } as unknown as Ports, shortcutsOff)
+    expect(warn.mock.calls).toEqual([
+      ['shortcutsOff: there is no shortcut sql.by-name', expect.anything()],
+    ])
   })
 
   it('node options: files: one spelling, 30 days by default, and memory for the mover', () => {
@@ -157,19 +162,5 @@ describe('node options', () => {
 
   it('node options: the table: every row has a description', () => {
     for (const row of Object.values(NODE_OPTION_TABLE)) expect(row.doc).toMatch(/^[A-Z].*\.$/)
-  })
-
-  it.each([
-    ['maxValueBytes', 'valueBytesMax', 4_096],
-    ['maxClockAheadMs', 'clockAheadMaxMs', 2_000],
-    ['outputMaxBytes', 'outputBytesMax', 8_000_000],
-  ] as const)('node options: the former name %s: stands for %s', (former, name, value) => {
-    const both = { [former]: value, [name]: value }
-    for (const given of [{ [former]: value }, { [name]: value }, both]) {
-      expect(parseNodeOptions({ ...OPTIONS, ...given })).toMatchObject(both)
-    }
-    expect(violations({ [former]: -1 })).toContain(`${former} must be an integer`)
-    expect(violations({ ...both, [name]: value + 1 })).toContain(`give only ${name}`)
-    expect(NODE_OPTIONS[former]).toBe(NODE_OPTION_TABLE[name])
   })
 })

@@ -106,7 +106,7 @@ describe('racks during moves', () => {
         const keys = Array.from({ length: 200 }, (_, index) => `key-${index}`)
         await cluster.run(client.setMany(keys.map((key) => [key, 'value'])))
         const add = cluster.contactPoints.slice(3)
-        await cluster.run(client.members({ action: 'change', wish: { add } }))
+        await cluster.run(client.members({ action: 'change', change: { add } }))
         const mapOf = () => cluster.node(1).coordinator.shared.view!.map
         const { epoch } = mapOf()
         await cluster.simulation.runUntil(() => mapOf().epoch > epoch + 8, 20_000)
