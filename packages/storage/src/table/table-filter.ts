@@ -1,6 +1,6 @@
 import type { Disk } from '@cassiopeia/env'
-import type { KeyFilter } from './filters/bloom-filter'
-import { bloomHas, LOCATOR_PROBES, scaled } from './filters/filter-pieces'
+import { type KeyFilter, pieceFilter } from './filters/bloom-filter'
+import { LOCATOR_PROBES, scaled } from './filters/filter-pieces'
 import { mixHash } from './filters/locator'
 import { BlockKind, FRAME_HEADER_BYTES } from './format'
 import type { Position } from './position'
@@ -70,6 +70,6 @@ export class TableFilter {
     const frame = this.frames[scaled(mixed, this.frames.length)]
     if (frame === undefined) return true
     const length = frame.length - FRAME_HEADER_BYTES
-    return bloomHas(frame, FRAME_HEADER_BYTES, length, this.probes, mixed)
+    return pieceFilter.has(frame, FRAME_HEADER_BYTES, length, this.probes, mixed)
   }
 }

@@ -4,8 +4,8 @@ import type { TableDamage } from '../jobs/job'
 import { blockTag, findCell, findInBlock } from './block'
 import { type BlockCache, META_PIECE } from './block-cache'
 import { corruption, QuarantinedPieces } from './damage'
-import type { KeyFilter } from './filters/bloom-filter'
-import { bloomHas, LOCATOR_PROBES, locate, scaled } from './filters/filter-pieces'
+import { type KeyFilter, pieceFilter } from './filters/bloom-filter'
+import { LOCATOR_PROBES, locate, scaled } from './filters/filter-pieces'
 import { KeyLocator, locatedBlock, locatedCell, mixHash, NO_LOCATION } from './filters/locator'
 import { type PrefixFilter, prefixFilterBytes } from './filters/prefix-filter'
 import { BlockKind, pieceKind, type TableLayout } from './format'
@@ -485,7 +485,7 @@ export class Table implements PieceSource {
 
   private hasInBloom(entry: number, probes: number, mixed: number): boolean {
     const { buffers, bases, lengths } = this.cache
-    return bloomHas(buffers[entry]!, bases[entry]!, lengths[entry]!, probes, mixed)
+    return pieceFilter.has(buffers[entry]!, bases[entry]!, lengths[entry]!, probes, mixed)
   }
 
   /** The cache entry of the piece at an offset, or `NO_ENTRY`. Marks the piece as recently used. */

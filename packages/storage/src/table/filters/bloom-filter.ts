@@ -1,24 +1,103 @@
+/**
+ * All Bloom filters of SSTables. `BloomFilter` of the package `bloom-filters` sets and tests their
+ * bits. The file format fixes which bits a hash selects, so each format gives the library its own
+ * `Hashing`. The library's default would also hash each key again, as a string. Pure.
+ *
+ * - `PieceFilter` serves format 2, whose filters and outlines are divided into pieces.
+ * - `KeyFilter` serves format 1, which has one filter for a whole table.
+ *
+ * @see docs/internals/formats/table.md for how a hash selects its bits.
+ */
+
 // Deep imports: the main module of `bloom-filters` would load all its structures and lodash.
 import BloomFilter from 'bloom-filters/dist/bloom/bloom-filter'
 import Hashing from 'bloom-filters/dist/hashing/hashing'
+import { GOLDEN, type Pieces, scaled } from './filter-pieces'
+
+/** A dummy for the library's `element` argument. The hash goes in a field of the `Hashing`. */
+const UNUSED = ''
+const NO_BYTES: Uint8Array = Buffer.alloc(0)
+
+/** Selects the bits of a mixed hash in the piece that begins at the byte `base`. */
+class PieceHashing extends Hashing {
+  mixed = 0
+  base = 0
+  /** A reused array for each number of probes. */
+  private readonly indexes: number[][] = []
+
+  override getIndexes(_element: unknown, bits: number, probes: number): number[] {
+    this.indexes[probes] ??= Array.from({ length: probes }, () => 0)
+    const indexes = this.indexes[probes]
+    let word = this.mixed
+    for (let i = 0; i < probes; i += 1) {
+      word = Math.imul(word, GOLDEN)
+      // The highest 3 bits of the word choose the bit, and the next 16 the byte.
+      const byte = Math.imul((word >>> 13) & 0xffff, bits >>> 3) >>> 16
+      indexes[i] = (this.base + byte) * 8 + (word >>> 29)
+    }
+    return indexes
+  }
+}
 
 /**
- * A table's Bloom filter over the hashes of its keys. Pure. The payload of a filter block:
+ * Points one filter of the library at a piece after another, wherever that piece lies. So a cached
+ * piece needs no object of its own. It keeps no buffer after a call.
+ */
+class PieceFilter {
+  private readonly hashing = new PieceHashing()
+  private readonly bloom = new BloomFilter(8, 1)
+
+  constructor() {
+    this.bloom._hashing = this.hashing
+  }
+
+  /** Adds the first `count` mixed hashes, each to the piece that it chooses. */
+  addAll({ bytes, pieces, pieceBytes, probes }: Pieces, hashes: Int32Array, count: number): void {
+    const { bloom, hashing } = this
+    this.pointAt(bytes, pieceBytes, probes)
+    for (let i = 0; i < count; i += 1) {
+      hashing.mixed = hashes[i]!
+      hashing.base = scaled(hashing.mixed, pieces) * pieceBytes
+      bloom.add(UNUSED)
+    }
+    bloom._filter.array = NO_BYTES
+  }
+
+  /** Whether the piece at `bytes[base..base + length)` may have the mixed hash. */
+  has(bytes: Buffer, base: number, length: number, probes: number, mixed: number): boolean {
+    const { bloom, hashing } = this
+    this.pointAt(bytes, length, probes)
+    hashing.mixed = mixed
+    hashing.base = base
+    const mayHave = bloom.has(UNUSED)
+    bloom._filter.array = NO_BYTES
+    return mayHave
+  }
+
+  private pointAt(bytes: Buffer, pieceBytes: number, probes: number): void {
+    const { bloom } = this
+    bloom._filter.array = bytes
+    bloom._size = pieceBytes * 8
+    bloom._nbHashes = probes
+  }
+}
+
+/** All tables of a thread share this one: the library seeds a random generator for each filter. */
+export const pieceFilter: PieceFilter = new PieceFilter()
+
+/**
+ * The payload of a filter block of format 1:
  *
  *   0  u32  number of bits, a multiple of 64
  *   4  u8   number of bits that each key sets
  *   5  3 B  zero
  *   8  the bits: bit i is bit i mod 8, from the lowest, of byte i / 8
- *
- * @see docs/internals/formats/table.md for how a hash selects its bits.
  */
 const FILTER_HEADER_BYTES = 8
 const BITS_STEP = 64
 /** Bit numbers stay below 2^31, so that integer arithmetic stays quick. */
 const BITS_MAX = 2 ** 31 - BITS_STEP
 const PROBES_MAX = 16
-/** A dummy for the library's `element` argument. The key's hash goes in `FilterHashing.hash`. */
-const UNUSED = ''
 
 /**
  * Selects the bits for a hash that the caller has already computed, by double hashing into a reused
@@ -50,11 +129,7 @@ class FilterHashing extends Hashing {
   }
 }
 
-/**
- * Wraps the library's Bloom filter. With a million keys at 10 bits each, `has` takes 30 ns and
- * `add` 31 ns, with 0.84 % false positives. Our own loop over the same bits took 20 ns, too small a
- * gain to justify a second implementation.
- */
+/** A filter in one array: that of a table of format 1, or its prefix filter in memory. */
 export class KeyFilter {
   private readonly hashing = new FilterHashing()
   private readonly bloom: BloomFilter

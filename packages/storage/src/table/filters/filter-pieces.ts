@@ -2,7 +2,7 @@
  * The Bloom filters, locators (hash tables, `locator.ts`) and outlines (filters of key prefixes,
  * `outline.ts`) of table format 2. Each is divided into pieces of equal size, and a hash chooses
  * one piece. A search reads that piece in place in the cache, so a cached piece needs no object of
- * its own. Pure.
+ * its own. `bloom-filter.ts` sets and tests the bits of filters and outlines. Pure.
  *
  * A *mixed* hash is a hash scrambled to 32 bits (`mixHash`). Its highest bits choose the piece.
  * @see docs/internals/formats/table.md
@@ -17,7 +17,8 @@ export const FILTER_PIECE_BYTES = 512
 /** This value of `probes` marks the pieces as a locator instead of a Bloom filter. */
 export const LOCATOR_PROBES = 0
 
-const GOLDEN = 0x9e3779b1 | 0
+/** Multiplying a mixed hash by this odd number gives another, with independent high bits. */
+export const GOLDEN = 0x9e3779b1 | 0
 const SLOT_BYTES = 4
 /** Average keys per 128-slot locator piece. At this load, 1 piece in about 2 million overflows. */
 const LOCATOR_PIECE_KEYS = 80
@@ -50,44 +51,6 @@ export function emptyBloom(bits: number, probes: number, pieceBytesMax: number):
   const pieces = Math.ceil(total / pieceBytesMax)
   const pieceBytes = Math.ceil(total / pieces)
   return { pieces, pieceBytes, probes, bytes: Buffer.alloc(pieces * pieceBytes) }
-}
-
-/** Adds the first `count` mixed hashes. */
-export function addToBloom(bloom: Pieces, hashes: Int32Array, count: number): void {
-  const { bytes, pieces, pieceBytes, probes } = bloom
-  for (let next = 0; next < count; next += 1) {
-    let word = hashes[next]!
-    const base = scaled(word, pieces) * pieceBytes
-    for (let i = 0; i < probes; i += 1) {
-      word = Math.imul(word, GOLDEN)
-      bytes[base + byteOf(word, pieceBytes)]! |= bitOf(word)
-    }
-  }
-}
-
-/** Whether the piece at `bytes[base..base + length)` may have the hash. */
-export function bloomHas(
-  bytes: Buffer,
-  base: number,
-  length: number,
-  probes: number,
-  mixed: number,
-): boolean {
-  let word = mixed
-  for (let i = 0; i < probes; i += 1) {
-    word = Math.imul(word, GOLDEN)
-    if ((bytes[base + byteOf(word, length)]! & bitOf(word)) === 0) return false
-  }
-  return true
-}
-
-/** The highest 3 bits of a word choose the bit, and the next 16 the byte. */
-function bitOf(word: number): number {
-  return 1 << (word >>> 29)
-}
-
-function byteOf(word: number, length: number): number {
-  return Math.imul((word >>> 13) & 0xffff, length) >>> 16
 }
 
 /**

@@ -1,6 +1,7 @@
 import { resized } from '../../words'
 import { BEGINNINGS_MAX, type BeginningRule, Beginnings } from './beginnings'
-import { addToBloom, emptyBloom, type Pieces } from './filter-pieces'
+import { pieceFilter } from './bloom-filter'
+import { emptyBloom, type Pieces } from './filter-pieces'
 import { scramble } from './locator'
 
 /**
@@ -91,7 +92,7 @@ export class OutlineBuilder {
     const probes = Math.min(PROBES_MAX, Math.max(1, Math.floor((bits / entries) * Math.LN2)))
     const bloom = emptyBloom(bits, probes, pieceBytesMax)
     keepBelow(depth, ranks, hashes, length)
-    addToBloom(bloom, hashes, entries)
+    pieceFilter.addAll(bloom, hashes, entries)
     return { ...bloom, depth }
   }
 

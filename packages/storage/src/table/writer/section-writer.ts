@@ -1,7 +1,7 @@
 import { compareBytes } from '../../memtable/key-bytes'
 import type { CellTimes } from '../cell-times'
+import { pieceFilter } from '../filters/bloom-filter'
 import {
-  addToBloom,
   emptyBloom,
   FILTER_PIECE_BYTES,
   locatorPieces,
@@ -129,7 +129,7 @@ export class SectionWriter {
     }
     const probes = Math.min(PROBES_MAX, Math.max(1, Math.floor(filterBitsPerKey * Math.LN2)))
     const bloom = emptyBloom(hashes.length * filterBitsPerKey, probes, FILTER_PIECE_BYTES)
-    addToBloom(bloom, mixAll(hashes), hashes.length)
+    pieceFilter.addAll(bloom, mixAll(hashes), hashes.length)
     return bloom
   }
 

@@ -1,5 +1,8 @@
+import { KeyedRandom } from '@cassiopeia/env'
 import { keyHash } from '@cassiopeia/protocol'
-import { KeyFilter } from '../../../src/table/filters/bloom-filter'
+import { testSeeds } from '../../../../../test/seed'
+import { KeyFilter, pieceFilter } from '../../../src/table/filters/bloom-filter'
+import { emptyBloom } from '../../../src/table/filters/filter-pieces'
 
 function hashOf(text: string): number {
   const bytes = Buffer.from(text)
@@ -63,4 +66,32 @@ describe('filter', () => {
       expect(KeyFilter.decode(bad)).toBeUndefined()
     }
   })
+})
+
+testSeeds('filter in pieces: the bits that table.md describes, and no others', 20, async (seed) => {
+  const random = new KeyedRandom(seed, 'pieces')
+  const randomHashes = (length: number) =>
+    Int32Array.from({ length }, () => random.bytes(4).readInt32BE(0))
+  const added = randomHashes(1 + random.below(300))
+  const bloom = emptyBloom(added.length * 10, 1 + random.below(16), 8 + random.below(505))
+  const { pieces, pieceBytes, probes } = bloom
+  const pieceOf = (mixed: number) => Math.floor(((mixed >>> 0) * pieces) / 2 ** 32)
+  const bitsOf = (mixed: number) =>
+    Array.from({ length: probes }, (_, i) => {
+      const word = BigInt.asUintN(32, BigInt(mixed) * 0x9e3779b1n ** BigInt(i + 1))
+      const byte = Number((((word >> 13n) % 2n ** 16n) * BigInt(pieceBytes)) >> 16n)
+      return { at: pieceOf(mixed) * pieceBytes + byte, mask: 1 << Number(word >> 29n) }
+    })
+  const expected = Buffer.alloc(pieces * pieceBytes)
+  for (const { at, mask } of [...added].flatMap(bitsOf)) expected[at]! |= mask
+
+  pieceFilter.addAll(bloom, added, added.length)
+  expect(bloom.bytes).toEqual(expected)
+  // In the cache, a piece lies anywhere in a larger buffer.
+  const cached = Buffer.concat([random.bytes(3), expected])
+  for (const mixed of [...added, ...randomHashes(300)]) {
+    const base = 3 + pieceOf(mixed) * pieceBytes
+    const mayHave = bitsOf(mixed).every(({ at, mask }) => (expected[at]! & mask) !== 0)
+    expect(pieceFilter.has(cached, base, pieceBytes, probes, mixed)).toBe(mayHave)
+  }
 })

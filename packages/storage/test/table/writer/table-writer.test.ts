@@ -1,5 +1,7 @@
+import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { KeyedRandom } from '@cassiopeia/env'
 import { TEXT_KEYS } from '../../../src/table/filters/beginnings'
 import { BlockKind, decodeFooter, FOOTER_BYTES, frameKind } from '../../../src/table/format'
 import { TableKind } from '../../../src/table/table-info'
@@ -15,6 +17,7 @@ import {
   isCell,
   openTable,
   pathOf,
+  randomEntries,
   SETTINGS,
   sorted,
   writeTable,
@@ -86,6 +89,26 @@ describe('table writer', () => {
       await writeTable(disk, 258, GOLDEN, { format: 2, beginnings: TEXT_KEYS })
       const shown = lines.map((line) => line.slice('header   '.length).replace(/\s/g, ''))
       expect((await disk.readFile(pathOf(258))).toString('hex')).toBe(shown.join(''))
+    })
+  })
+
+  // The digests are those of the files that release 0.7.0 writes.
+  test.each([
+    [1, 0.1, '90d8536f0865fcb9'],
+    [1, 1, 'b404200e647b923e'],
+    [2, 0.1, '0b38c6b51f446c13'],
+    [2, 1, '4ac3b7d1b03f3947'],
+  ])('table writer: format %d, share of tombstones %d: frozen bytes', async (...given) => {
+    const [format, tombstones, digest] = given
+    const { sim, node } = simulate(1)
+    const { disk } = node.ports
+    const shape = { cells: 5_000, partitions: 16, keyBytesMax: 200, valueBytesMax: 50, tombstones }
+    const entries = randomEntries(new KeyedRandom(1, 'frozen'), shape)
+    await sim.run(async () => {
+      const inPieces = { format: 2, beginnings: TEXT_KEYS, pieceBytes: 512 } as const
+      await writeTable(disk, 1, entries, format === 2 ? inPieces : {})
+      const bytes = await disk.readFile(pathOf(1))
+      expect(createHash('sha256').update(bytes).digest('hex').slice(0, 16)).toBe(digest)
     })
   })
 
