@@ -1,4 +1,4 @@
-import { mix32 } from '@cassiopeia/protocol'
+import { mix32, shortHash } from '@cassiopeia/protocol'
 import type { Items } from './items'
 
 export interface ScanRequest {
@@ -79,7 +79,5 @@ export function wantedOf(count: number, request: ScanRequest): number {
 
 /** FNV-1a, then MurmurHash3's finaliser, without which short members would hash close together. */
 export function positionOf(bytes: Uint8Array): number {
-  let hash = 0x811c9dc5
-  for (let i = 0; i < bytes.length; i += 1) hash = Math.imul(hash ^ bytes[i]!, 0x01000193)
-  return mix32(hash) >>> 0
+  return mix32(shortHash(bytes, 0, bytes.length)) >>> 0
 }

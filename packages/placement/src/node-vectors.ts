@@ -1,5 +1,3 @@
-// This is a separate file so that `fnv-plus`, with 360 KB of tables, stays out of the SDK's bundle.
-
 import { mix32 } from '@cassiopeia/protocol'
 import { fast1a64 } from 'fnv-plus'
 import { HIGH_WORD, KEY_AXES, normalise, SPREAD_A } from './vector'

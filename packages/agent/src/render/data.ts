@@ -1,4 +1,5 @@
 import { isUtf8 } from 'node:buffer'
+import { shortTextHash } from '@cassiopeia/protocol'
 import { type Service, serviceKey } from '../catalog/records'
 
 /**
@@ -74,9 +75,9 @@ export function shrinkageOf(source: Source, now: Reading, good?: Reading): Shrin
 
 /** A short name for a text: two 32-bit multiplicative hashes. It does not resist forgery. */
 export function fingerprint(text: string): string {
-  let [first, second] = [0x811c9dc5, text.length]
+  const first = shortTextHash(text)
+  let second = text.length
   for (let i = 0; i < text.length; i += 1) {
-    first = Math.imul(first ^ text.charCodeAt(i), 0x01000193)
     second = Math.imul(second ^ (second >>> 15) ^ text.charCodeAt(i), 0x5bd1e995)
   }
   return [first, second].map((each) => (each >>> 0).toString(16).padStart(8, '0')).join('')

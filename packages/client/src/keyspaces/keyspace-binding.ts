@@ -91,7 +91,9 @@ export class KeyspaceBinding implements Binding {
       if (operation.askedLevel === KEYSPACE_LEVEL) operation.level = ConsistencyLevel[level]
     }
     const key = operation.routedKey
-    if (key !== undefined) operation.hash = routingHash(id, withoutKeyspace(key))
+    // A new GET or PUT has the hash of its key already.
+    const isHashed = plain.type !== MessageType.CALL && this.id === undefined && !hasHashTags(id)
+    if (key !== undefined && !isHashed) operation.hash = routingHash(id, withoutKeyspace(key))
     this.id = id
   }
 }

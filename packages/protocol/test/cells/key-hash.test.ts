@@ -1,31 +1,63 @@
-import { fast1a52 } from 'fnv-plus'
+import { chooseSeed } from '../../../../test/seed'
 import { SeededRandom } from '../../../placement/test/support'
-import { keyHash } from '../../src'
+import { keyHash, shortHash, shortTextHash } from '../../src'
 
-test('key hash: random bytes: equals fast1a52 of their latin1 string (20,000 keys, seed 1)', () => {
-  const random = new SeededRandom(1)
-  for (let i = 0; i < 20_000; i++) {
-    const key = random.bytes(random.below(64))
-    expect(keyHash(key, 0, key.length)).toBe(fast1a52(Buffer.from(key).toString('latin1')))
+/** FNV-1a as its specification has it. */
+function fnv1a(units: Iterable<number>, bits: 32 | 64): bigint {
+  const [basis, prime] =
+    bits === 32 ? [0x811c9dc5n, 0x1000193n] : [0xcbf29ce484222325n, 0x100000001b3n]
+  let hash = basis
+  for (const unit of units) hash = BigInt.asUintN(bits, (hash ^ BigInt(unit)) * prime)
+  return hash
+}
+
+function modelKeyHash(key: Uint8Array): number {
+  const hash = fnv1a(key, 64)
+  return Number(BigInt.asUintN(52, hash) ^ (hash >> 52n))
+}
+
+function modelShortHash(units: Iterable<number>): number {
+  return Number(BigInt.asIntN(32, fnv1a(units, 32)))
+}
+
+function expectModel(bytes: Uint8Array, start: number, end: number): void {
+  const key = bytes.subarray(start, end)
+  expect(keyHash(bytes, start, end)).toBe(modelKeyHash(key))
+  expect(shortHash(bytes, start, end)).toBe(modelShortHash(key))
+}
+
+const SEED = chooseSeed()
+
+test("key hash: the model: gives the specification's test vectors", () => {
+  expect(fnv1a(Buffer.from('foobar'), 32)).toBe(0xbf9cf968n)
+  expect(fnv1a(Buffer.from('foobar'), 64)).toBe(0x85944171f73967e8n)
+})
+
+test.each([
+  ['the empty key', Buffer.alloc(0)],
+  ['zeros', Buffer.alloc(9)],
+  ['every byte', Buffer.from(Array.from({ length: 256 }, (_, byte) => byte))],
+  ['text outside ASCII', Buffer.from('ключ 🔑')],
+  ['bytes that are not UTF-8', Buffer.from('ffc080eda080f5', 'hex')],
+  ['the longest key', new SeededRandom(2).bytes(65_535)],
+])('key hash: %s: equals the model', (_name, key) => {
+  expectModel(key, 0, key.length)
+})
+
+test(`key hash: random ranges of random bytes: equal the model (seed ${SEED})`, () => {
+  const random = new SeededRandom(SEED)
+  for (let i = 0; i < 5_000; i++) {
+    const bytes = random.bytes(random.below(80))
+    const start = random.below(bytes.length + 1)
+    const end = start + random.below(bytes.length - start + 1)
+    expectModel(i % 2 === 0 ? Buffer.from(bytes) : Uint8Array.from(bytes), start, end)
   }
 })
 
-test('key hash: long key: equals fast1a52 (65,535 bytes)', () => {
-  const key = new SeededRandom(2).bytes(65_535)
-  expect(keyHash(key, 0, key.length)).toBe(fast1a52(Buffer.from(key).toString('latin1')))
-})
-
-test('key hash: key within a larger buffer: only its range counts', () => {
-  const buffer = Buffer.from('..user:1..')
-  expect(keyHash(buffer, 2, 8)).toBe(fast1a52('user:1'))
-  expect(keyHash(buffer, 4, 4)).toBe(fast1a52(''))
-})
-
-test('key hash: any key: a safe integer of at most 52 bits', () => {
-  const random = new SeededRandom(3)
-  for (let i = 0; i < 10_000; i++) {
-    const key = random.bytes(1 + random.below(20))
-    const hash = keyHash(key, 0, key.length)
-    expect(Number.isSafeInteger(hash) && hash >= 0 && hash < 2 ** 52).toBe(true)
+test(`short text hash: any code units: equals the model (seed ${SEED})`, () => {
+  const random = new SeededRandom(SEED)
+  for (let i = 0; i < 1_000; i++) {
+    const units = Array.from({ length: random.below(20) }, () => random.below(0x1_0000))
+    expect(shortTextHash(String.fromCharCode(...units))).toBe(modelShortHash(units))
   }
 })

@@ -17,6 +17,7 @@
  * its limits cap those of the state. The state is not tied to the bound values, since programs
  * change the bounds of a slice between pages, and Cassandra allows that.
  */
+import { shortTextHash } from '@cassiopeia/protocol'
 import { CqlError, CqlErrorCode } from '../../common/errors'
 import type { Table } from '../../schema'
 
@@ -85,8 +86,5 @@ export function decodePagingState(table: Table, state: Buffer): PagingState {
 }
 
 function checksum({ name }: Table, bytes: Buffer, end: number): number {
-  let hash = 0x811c9dc5
-  for (let at = 0; at < name.length; at++) hash = Math.imul(hash ^ name.charCodeAt(at), 0x1000193)
-  for (let at = 0; at < end; at++) hash = Math.imul(hash ^ (bytes[at] as number), 0x1000193)
-  return hash
+  return shortTextHash(name + bytes.toString('latin1', 0, end))
 }

@@ -1,3 +1,4 @@
+import { shortTextHash } from '@cassiopeia/protocol'
 import type { Version } from '../hides'
 import type { Entry } from '../row'
 
@@ -137,9 +138,7 @@ export class WindowedRivals implements Rivals {
 
   /** FNV-1a, and a last multiplication that spreads short subjects over the high bits. */
   private hashOf(subject: Subject): number {
-    const text = String(subject)
-    let hash = 0x811c9dc5
-    for (let i = 0; i < text.length; i += 1) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193)
+    const hash = shortTextHash(String(subject))
     return Math.imul(hash ^ (hash >>> 15), 0x9e3779b1) >>> (Math.clz32(this.hashes) + 1)
   }
 }

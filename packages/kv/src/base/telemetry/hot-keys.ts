@@ -50,8 +50,14 @@ export class HotKeys {
   }
 
   /** Counts a request for the key `source[from..to)`. */
-  add(source: Buffer, from: number, to: number, isWrite: boolean): void {
-    this.recent.add(keyHash(source, from, to), source, from, to, isWrite)
+  add(
+    source: Buffer,
+    from: number,
+    to: number,
+    isWrite: boolean,
+    hash = keyHash(source, from, to),
+  ): void {
+    this.recent.add(hash, source, from, to, isWrite)
     const id = keyspaceIdOfKey(source, from, to)
     const counted = this.byKeyspace[keyspaceNumber(id)]
     if (counted?.id === id) counted.samples += 1

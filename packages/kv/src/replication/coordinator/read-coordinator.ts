@@ -102,7 +102,7 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     }
     if (!shared.admits(requester, token, bytes, Verb.read, level)) return
     if (shared.hotKeys.isDue() && requester.isBackground !== true)
-      shared.hotKeys.add(key, from, to, false)
+      shared.hotKeys.add(key, from, to, false, hash)
     const view = shared.view!
     const row = view.rowOf(partition)
     const isWeakRead = isWeak(row, level)

@@ -86,7 +86,13 @@ export function decodeRules(bytes: Buffer): readonly BeginningRule[] | undefined
   return areBeginningRules(rules) ? rules : undefined
 }
 
-/** Hashes the beginnings of keys. Reuses the work for bytes shared with the previous key. */
+/**
+ * Hashes the beginnings of keys. Reuses the work for bytes shared with the previous key.
+ *
+ * The hash of a beginning equals `shortHash` of its bytes, but one pass over the key yields them
+ * all. `fnv-plus` cannot continue a hash, and starting again for each beginning would make writing
+ * a table up to 1.6 times as slow.
+ */
 export class Beginnings {
   /** The 32-bit FNV-1a hashes of the last key's beginnings, shortest first. */
   readonly hashes: Int32Array = new Int32Array(BEGINNINGS_MAX)

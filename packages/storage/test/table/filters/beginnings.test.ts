@@ -1,4 +1,5 @@
 import { KeyedRandom } from '@cassiopeia/env'
+import { shortHash } from '@cassiopeia/protocol'
 import { testSeeds } from '../../../../../test/seed'
 import { parseStoreOptions } from '../../../src/options'
 import {
@@ -23,6 +24,12 @@ describe('beginnings', () => {
     expect(['#', '#g123', '#g1234', '#g1234567:1:2', '#h'].map((p) => countOf(rules, p))).toEqual([
       0, 0, 1, 2, 2,
     ])
+  })
+
+  test('beginnings: their hashes: those of fnv-plus', () => {
+    const key = Buffer.from('cart:4\xff:x', 'latin1')
+    const hashes = [1, 2, 4, 5, 6, 8].map((length) => shortHash(key, 0, length))
+    expect([...new Beginnings(TEXT_KEYS).ofPrefix(key)]).toEqual(hashes)
   })
 
   testSeeds(
