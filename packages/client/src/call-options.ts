@@ -276,7 +276,7 @@ export function levelOf(
 
 /**
  * Returns `ttlMs`. Infinity overrides a keyspace's default TTL, so it is kept only if
- * `isInKeyspace`. Otherwise it becomes undefined, because nodes of earlier releases refuse it.
+ * `isInKeyspace`. Otherwise it becomes undefined, which means the same there.
  * @throws RangeError outside 1 to `TTL_MS_MAX`, except for Infinity.
  */
 export function ttlOf(options: WriteOptions, isInKeyspace: boolean): number | undefined {

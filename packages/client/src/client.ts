@@ -26,7 +26,6 @@ import type { ClientCql } from './cql/cql'
 import type { OperationOutcome } from './dispatch/operation-name'
 import { ANY_NODE } from './dispatch/routing-policy'
 import type { ClientEvents, ClientListener } from './events'
-import { explainUnsupported } from './failures'
 import { ClientFiles } from './files/client-files'
 import { KeyValueClient } from './key-value-client'
 import { KeyspaceClient } from './keyspace-client'
@@ -260,7 +259,7 @@ export class CassioClient extends KeyValueClient {
   /**
    * Reports the level of a node's log, or changes it for a time. Needs the grant `members`.
    * @param address HOST:PORT of a member or contact point.
-   * @throws CassioError CASSIO_INVALID for any other address, and for a node of an earlier version.
+   * @throws CassioError CASSIO_INVALID for any other address.
    * @example
    * const { address } = await client.status()
    * await client.logLevel(address, { level: 'debug', durationMs: 60_000 })
@@ -320,11 +319,7 @@ export class CassioClient extends KeyValueClient {
   ): Promise<MembersAnswer> {
     const params = membersParams(request)
     const isOnce = params.action === 'change' || params.action === 'cancel'
-    try {
-      return await this.core.caller.call('members', params, ANY_NODE, options, { isOnce })
-    } catch (error) {
-      throw explainUnsupported(error, 'members')
-    }
+    return await this.core.caller.call('members', params, ANY_NODE, options, { isOnce })
   }
 
   /**

@@ -29,7 +29,6 @@ import type { SetHandle } from './collections/set-handle'
 import type { SortedSetHandle } from './collections/sorted-set-handle'
 import type { KeyLocation } from './connection/cluster-view'
 import { AnswerShape, type Entry, type WriteReceipt } from './dispatch/answers'
-import { explainUnsupported } from './failures'
 import { type DeletionReport, runAll } from './keys/batch'
 import { deleteByPrefix } from './keys/delete-prefix'
 import { type ItemsOptions, type ItemsPage, itemsOf, readPages } from './keys/items'
@@ -222,15 +221,7 @@ export abstract class KeyValueClient {
       const keyBytes = encodeKey(key)
       if (condition !== undefined || isSerial(options))
         return this.core.atomic.set(keyBytes, value, cellOptions, condition, options)
-      const receipt = this.core.caller.write(
-        keyBytes,
-        valueCell(keyBytes, value, cellOptions),
-        options,
-      )
-      if (expiresAtMs === undefined) return receipt
-      return receipt.catch((error: unknown) => {
-        throw explainUnsupported(error, 'expiresAtMs')
-      })
+      return this.core.caller.write(keyBytes, valueCell(keyBytes, value, cellOptions), options)
     } catch (error) {
       return Promise.reject(error)
     }
@@ -242,7 +233,6 @@ export abstract class KeyValueClient {
    * time. A consistency level below QUORUM counts as QUORUM. After a lost answer, the call fails
    * with `applied: 'unknown'` instead of shortening the life of a value that may be newer.
    * @returns whether the key has a value.
-   * @throws CassioError CASSIO_INVALID from a node whose version lacks this call.
    * @example
    * await client.set('code:2', 4711, { ttlMs: 60_000 })
    * await client.touch('code:2', { ttlMs: Infinity }) // true
@@ -252,15 +242,11 @@ export abstract class KeyValueClient {
     const params = touchParams(bytes, options, this.core.settings.writeLevel)
     const { timeoutMs, signal } = options
     const hash = keyHash(bytes, 0, bytes.length)
-    try {
-      const result = await this.core.caller.call<TouchResult>('touch', params, hash, {
-        timeoutMs,
-        signal,
-      })
-      return result.found
-    } catch (error) {
-      throw explainUnsupported(error, 'touch')
-    }
+    const result = await this.core.caller.call<TouchResult>('touch', params, hash, {
+      timeoutMs,
+      signal,
+    })
+    return result.found
   }
 
   /**

@@ -39,14 +39,17 @@ test('dispatcher: a call goes on after all nodes have refused: it forgets those 
 
 test.each([
   ['there is no method "touch"', true],
-  ['unknown cell flags', true],
   ['cell size does not match its message', false],
 ])(
   'client: a node refuses with "%s": tells whether its version is the cause',
   (message, isToBlame) => {
     const refusal = new CassioError('CASSIO_INVALID', message)
-    const told = explainUnsupported(refusal, 'touch') as CassioError
-    expect(told.message.includes('older version, which has no touch')).toBe(isToBlame)
+    const told = explainUnsupported(refusal, {
+      type: MessageType.CALL,
+      method: 'touch',
+      params: null,
+    })
+    expect(told.message.includes('older version, which has no call "touch"')).toBe(isToBlame)
     expect(isToBlame ? told.cause : told).toBe(refusal)
   },
 )

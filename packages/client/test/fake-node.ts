@@ -15,6 +15,7 @@ import {
   encodeMapForClients,
   encodeResult,
   errorToWire,
+  FEATURE_LEVEL_MIN,
   FrameReader,
   FrameWriter,
   type FullMapAnswer,
@@ -172,7 +173,8 @@ export class FakeSession {
       hybridMs: this.node.ports.clock.wallMs(),
       wallMs: this.node.ports.clock.wallMs(),
       maxValueBytes,
-      version: '0.1.0',
+      version: '0.7.0',
+      featureLevelMax: FEATURE_LEVEL_MIN,
     }
   }
 
@@ -324,8 +326,9 @@ export class FakeRequest {
       .sort((a, b) => Buffer.compare(cellKey(a, 0), cellKey(b, 0)))
     const page = found.slice(0, limit)
     const shown = keysOnly ? page.map((cell) => cellWithoutValue(cell, 0)) : page
-    if (found.length <= limit) return { cells: shown }
-    return { cells: shown, next: { partition: 7, afterKey: cellKey(page[page.length - 1]!, 0) } }
+    const packed = Buffer.concat(shown)
+    if (found.length <= limit) return { cells: packed }
+    return { cells: packed, next: { partition: 7, afterKey: cellKey(page[page.length - 1]!, 0) } }
   }
 }
 

@@ -1,6 +1,6 @@
 import { type Ports, type SimProcess, Simulation } from '@cassiopeia/env'
 import { nextPlacement } from '@cassiopeia/placement'
-import { type ClusterMap, unchangedMap } from '@cassiopeia/protocol'
+import { type ClusterMap, FEATURE_LEVEL_MIN, unchangedMap } from '@cassiopeia/protocol'
 import { CassioClient, type ClientOptions } from '../src'
 import { type FakeCluster, FakeNode, type FakeNodeOptions } from './fake-node'
 
@@ -31,6 +31,7 @@ export function clusterMap(
     replicationFactor,
     partitionBits,
     placement,
+    featureLevel: FEATURE_LEVEL_MIN,
   })
 }
 

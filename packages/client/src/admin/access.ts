@@ -2,7 +2,6 @@ import {
   type AccessAnswer,
   type AccessEdit,
   type AuditEntry,
-  CassioError,
   type ControlMethod,
   endOfToken,
   GRANT_KINDS,
@@ -27,7 +26,6 @@ import {
 import { type CallOptions, checkNames, OptionNames } from '../call-options'
 import type { Caller } from '../dispatch/caller'
 import { ANY_NODE } from '../dispatch/routing-policy'
-import { explainUnsupported } from '../failures'
 import { encodeBound, type Key } from '../keys/keys'
 import { EditSender } from './edit-sender'
 
@@ -201,7 +199,6 @@ export class ClientAccess {
   /**
    * Sets the limits that are given, and keeps the others; 0 removes one. Each node counts by
    * itself, and refuses the excess with CASSIO_OVERLOADED. Open connections stay.
-   * @throws CassioError CASSIO_REFUSED below feature level 1.
    * @example
    * await client.access.setLimits('shop', { connections: 20, requestsPerSecond: 5_000 })
    */
@@ -302,31 +299,11 @@ export class ClientAccess {
   }
 
   private edit(edit: AccessEdit, options?: CallOptions): Promise<AccessAnswer> {
-    const sender = new EditSender<AccessAnswer>(this.caller, 'access', edit)
-    return sender.send(options).catch((given) => {
-      const error = explainUnsupported(given, 'users') as Error
-      // A node refuses a kind of grant that it does not know with this message.
-      if (error.message.startsWith('a rule must name one of')) {
-        const advice = 'The node runs an earlier version. Upgrade all nodes.'
-        throw new CassioError('CASSIO_INVALID', error.message, { advice })
-      }
-      // Older nodes answer with this message if a rule sets limits or names a keyspace.
-      if (error.message !== 'a rule for the user is malformed') throw error
-      const isInKeyspace = 'rules' in edit && edit.rules.some((rule) => 'keyspace' in rule)
-      const needs = isInKeyspace
-        ? 'keyspaces need feature level 5'
-        : 'limits of users need feature level 1'
-      const message = `${needs}, and a node runs an earlier version`
-      throw new CassioError('CASSIO_REFUSED', message, { advice: 'Upgrade all nodes.' })
-    })
+    return new EditSender<AccessAnswer>(this.caller, 'access', edit).send(options)
   }
 
   private async call<T>(method: ControlMethod, params: unknown, options?: CallOptions): Promise<T> {
-    try {
-      return await this.caller.call<T>(method, params, ANY_NODE, options)
-    } catch (error) {
-      throw explainUnsupported(error, 'users')
-    }
+    return await this.caller.call<T>(method, params, ANY_NODE, options)
   }
 }
 

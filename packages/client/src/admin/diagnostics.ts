@@ -10,7 +10,6 @@ import {
 import { type CallOptions, checkNames, OptionNames } from '../call-options'
 import type { Caller } from '../dispatch/caller'
 import { ANY_NODE } from '../dispatch/routing-policy'
-import { explainUnsupported } from '../failures'
 
 /** Options of `logLevel`. */
 export interface LogLevelOptions extends CallOptions, LogLevelParams {}
@@ -42,11 +41,7 @@ export async function callLogLevel(
     ...(durationMs !== undefined && { durationMs }),
   }
   const target = caller.session.nodeAt(address)
-  try {
-    return await caller.call('log-level', params, ANY_NODE, call, { target })
-  } catch (error) {
-    throw explainUnsupported(error, 'log-level')
-  }
+  return await caller.call('log-level', params, ANY_NODE, call, { target })
 }
 
 export async function takeProfile(
@@ -62,9 +57,7 @@ export async function takeProfile(
       target,
       isOnce: params.do === 'start',
     })
-  const { id } = await ask<ProfileBegun>({ do: 'start', durationMs }).catch((error: unknown) => {
-    throw explainUnsupported(error, 'profile')
-  })
+  const { id } = await ask<ProfileBegun>({ do: 'start', durationMs })
   const pages: Buffer[] = []
   try {
     for (let offset = 0, failures = 0; ; ) {

@@ -17,7 +17,7 @@ const EPOCHS_BEHIND_MAX = 64
 
 /**
  * Sends a change of users, tokens, the TLS mode or a keyspace, with the `EditId` that makes it safe
- * to resend. The call 'keyspaces' takes an id from `FeatureLevel.restoreRuns` on.
+ * to resend.
  *
  * The id includes the epoch of the client's map, which may be old: an idle client does not poll. If
  * the leader refuses the edit for that reason, and no attempt can have taken effect, the client

@@ -1,11 +1,10 @@
-import {
-  CassioError,
-  type KeyspaceAnswer,
-  type KeyspaceEdit,
-  type KeyspaceInfo,
-  type KeyspaceList,
-  type KeyspaceSettings,
-  type KeyspacesParams,
+import type {
+  KeyspaceAnswer,
+  KeyspaceEdit,
+  KeyspaceInfo,
+  KeyspaceList,
+  KeyspaceSettings,
+  KeyspacesParams,
 } from '@cassiopeia/protocol'
 import { type CallOptions, checkNames, OptionNames } from '../call-options'
 import type { Caller } from '../dispatch/caller'
@@ -126,12 +125,6 @@ export class ClientKeyspaces {
     const own = Object.fromEntries(given.filter(([name]) => names.includes(name)))
     const rest = Object.fromEntries(given.filter(([name]) => !names.includes(name)))
     const isOnce = params.action !== 'list'
-    try {
-      return await this.caller.call('keyspaces', { ...own, ...params }, ANY_NODE, rest, { isOnce })
-    } catch (error) {
-      if ((error as Error).message !== 'there is no method "keyspaces"') throw error
-      const message = 'keyspaces need feature level 5, and a node runs an earlier version'
-      throw new CassioError('CASSIO_REFUSED', message, { advice: 'Upgrade all nodes.' })
-    }
+    return this.caller.call('keyspaces', { ...own, ...params }, ANY_NODE, rest, { isOnce })
   }
 }

@@ -163,7 +163,7 @@ class RepairRun {
    * this first waits for any earlier run to end, whichever client began it.
    */
   private async start(node: NodeRun): Promise<RepairProgress> {
-    const { partitions, keyspaces, wanted, full, run } = this.options
+    const { partitions, keyspaces, full, run } = this.options
     const params: RepairParams = {
       action: 'start',
       ...(partitions && { partitions }),
@@ -181,11 +181,8 @@ class RepairRun {
       node.isWaiting = false
       node.isOurs = true
       const begun = await this.ask(node, params)
-      // Another client's run may have started first. Older nodes do not say whose run it is. Theirs
-      // counts as ours if it has just begun, has at most `wanted` partitions, and is full enough.
-      const isEnough = !full || begun.full !== false
-      const isAlike = begun.done === 0 && begun.total <= wanted && isEnough
-      if (begun.run === undefined ? isAlike : begun.run === run) return begun
+      // Another client's run may have started first.
+      if (begun.run === run) return begun
       node.isOurs = false
       await this.pause(POLL_MS_MAX)
     }

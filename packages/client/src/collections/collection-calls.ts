@@ -10,12 +10,10 @@ import {
   type ConsistencyCode,
   consistencyName,
   encodeText,
-  errorToWire,
   keyHash,
   parseReply,
 } from '@cassiopeia/protocol'
 import type { AtomicCalls } from '../atomic/atomic-calls'
-import { isUnknownToNode } from '../atomic/counters'
 import {
   type CallOptions,
   checkNames,
@@ -24,11 +22,8 @@ import {
   type ReadOptions,
 } from '../call-options'
 import type { Caller } from '../dispatch/caller'
-import { explainUnsupported } from '../failures'
 import { type ItemsOptions, readPages } from '../keys/items'
 import type { Reply } from './replies'
-
-const FEATURE = 'handles for collections'
 
 /** Sends the commands of a handle (such as `HashHandle`), and decodes the items in the replies. */
 export class CollectionCalls<Item> {
@@ -51,17 +46,16 @@ export class CollectionCalls<Item> {
     const { timeoutMs, signal } = options
     const params = { key, level, name, args }
     const hash = keyHash(key, 0, key.length)
-    const { reply } = await caller
-      .call<CollectionReadAnswer>('collection-read', params, hash, { timeoutMs, signal })
-      .catch((error) => Promise.reject(explainUnsupported(error, FEATURE)))
+    const { reply } = await caller.call<CollectionReadAnswer>('collection-read', params, hash, {
+      timeoutMs,
+      signal,
+    })
     return parseReply(reply)
   }
 
   async change(name: CollectionChange, args: Buffer[], options: CallOptions = {}): Promise<Reply> {
     checkNames(options, OptionNames.call)
-    const { reply } = await this.atomic
-      .run(this.key, { do: 'collection', name, args }, options)
-      .catch((error) => Promise.reject(isUnknownToNode(error) ? unsupported(error) : error))
+    const { reply } = await this.atomic.run(this.key, { do: 'collection', name, args }, options)
     if (reply !== undefined) return parseReply(reply)
     const message = 'the change took effect, but its answer was lost, and was too large to be kept'
     throw new CassioError('CASSIO_FAILED', message, { applied: 'unknown' })
@@ -124,15 +118,4 @@ export function limited<Each>(all: readonly Each[]): readonly Each[] {
 export function integerBytes(name: string, number: number): Buffer {
   if (Number.isSafeInteger(number)) return Buffer.from(String(number))
   throw new RangeError(`${name} must be a whole number, not ${String(number)}`)
-}
-
-/**
- * The error for a node that is too old. It keeps `cause.applied`, because an earlier attempt may
- * have taken effect on a newer node.
- */
-function unsupported(cause: CassioError): CassioError {
-  const message = `a node has an older version, which has no ${FEATURE}: upgrade it`
-  const { operation } = cause
-  const details = { ...errorToWire(cause), ...(operation !== undefined && { operation }) }
-  return new CassioError(cause.code, message, details, { cause })
 }

@@ -1,18 +1,23 @@
 import { type Ports, sleep, type Timer } from '@cassiopeia/env'
 import {
   CassioError,
+  FEATURE_LEVEL_MIN,
   type FullMapAnswer,
+  featureLevelOf,
   formatDuration,
   isOfKind,
+  type LevelBlocker,
   type MapParams,
   MessageType,
   mayPass,
+  type NodeStatus,
 } from '@cassiopeia/protocol'
 import { AnswerShape, protocolError } from '../dispatch/answers'
 import type { Dispatcher } from '../dispatch/dispatcher'
 import { pauseLength } from '../dispatch/retry-policy'
 import { ANY_NODE } from '../dispatch/routing-policy'
 import { ClusterView } from './cluster-view'
+import { lowLevelError } from './version-check'
 
 const REFRESH_TIMEOUT_MS = 5_000
 /** A client that is in use polls for a newer map this often. */
@@ -153,8 +158,41 @@ export class MapRefresher {
       ...(datacenters.length > 0 && { datacenters }),
       ...(wantsLatest && { wantsLatest }),
     }
-    const answer = await this.dispatcher.submit<unknown>({
-      body: { type: MessageType.CALL, method: 'map', params },
+    const answer = await this.call('map', params, timeoutMs, signal)
+    if (answer === null && known !== undefined) return
+    const view = parseView(answer)
+    if (this.dispatcher.view === undefined && featureLevelOf(view.map) < FEATURE_LEVEL_MIN) {
+      throw lowLevelError(featureLevelOf(view.map), await this.levelBlockers(timeoutMs, signal))
+    }
+    const current = this.dispatcher.view
+    if (current === undefined) view.checkDatacenters(datacenters)
+    else if (view.map.clusterId !== current.map.clusterId) return
+    const isNewer = view.epoch > (current?.epoch ?? 0)
+    if (this.dispatcher.doubtsKeyspaces) this.dispatcher.compareKeyspaces(view, isNewer)
+    else if (isNewer) this.dispatcher.install(view)
+  }
+
+  /** The members that hold the feature level back. Undefined if the login may not ask for them. */
+  private async levelBlockers(
+    timeoutMs: number,
+    signal: AbortSignal | undefined,
+  ): Promise<readonly LevelBlocker[] | undefined> {
+    try {
+      return (await this.call<NodeStatus>('status', null, timeoutMs, signal)).featureLevelBlockers
+    } catch (error) {
+      if ((error as CassioError).code === 'CASSIO_FORBIDDEN') return undefined
+      throw error
+    }
+  }
+
+  private call<Answer>(
+    method: 'map' | 'status',
+    params: MapParams | null,
+    timeoutMs: number,
+    signal: AbortSignal | undefined,
+  ): Promise<Answer> {
+    return this.dispatcher.submit<Answer>({
+      body: { type: MessageType.CALL, method, params },
       hash: ANY_NODE,
       level: 0,
       shape: AnswerShape.result,
@@ -162,14 +200,6 @@ export class MapRefresher {
       signal,
       target: undefined,
     })
-    if (answer === null && known !== undefined) return
-    const view = parseView(answer)
-    const current = this.dispatcher.view
-    if (current === undefined) view.checkDatacenters(datacenters)
-    else if (view.map.clusterId !== current.map.clusterId) return
-    const isNewer = view.epoch > (current?.epoch ?? 0)
-    if (this.dispatcher.doubtsKeyspaces) this.dispatcher.compareKeyspaces(view, isNewer)
-    else if (isNewer) this.dispatcher.install(view)
   }
 }
 

@@ -70,10 +70,5 @@ export interface OutgoingRequest {
       | readonly { onSend(request: OutgoingRequest, to: FrameWriter): void }[]
       | undefined
   }
-  readonly connection: {
-    readonly address: string
-    readonly knowsDatacenters: boolean
-    readonly takesTraces: boolean
-    readonly takesTraceStates: boolean
-  }
+  readonly connection: { readonly address: string }
 }

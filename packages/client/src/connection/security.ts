@@ -140,7 +140,7 @@ export class Security {
   plainRefusal({ address, hasHadTls }: Destination): CassioError | undefined {
     if (!this.isRequired && !hasHadTls) return undefined
     const [reason, advice] = this.isRequired
-      ? ['which this client requires', 'Upgrade the node, give it a secret, and leave TLS on.']
+      ? ['which this client requires', 'Give the node a secret, and leave TLS on.']
       : ['although it had before', 'If the node was downgraded on purpose, make a new client.']
     return new CassioError('CASSIO_TLS_REQUIRED', `${address} has no TLS, ${reason}`, { advice })
   }

@@ -6,9 +6,9 @@ import type { LinePorts } from './membership'
 import { checkOwnValue, siblingKey } from './shared-value'
 import { WAIT_NAMES, Wait, type WaitOptions } from './waiting'
 
-// The gate's key holds a boolean, which is all that earlier releases read. A waiter could miss a
-// short opening between two polls. So before `close` ends an opening, it stores the opening's stamp
-// in a second key. A waiter passes if that stamp is later than the closed gate that it first saw.
+// The gate's key holds a boolean. A waiter could miss a short opening between two polls. So before
+// `close` ends an opening, it stores the opening's stamp in a second key. A waiter passes if that
+// stamp is later than the closed gate that it first saw.
 
 const QUORUM = { consistency: 'QUORUM' } as const
 

@@ -1,13 +1,6 @@
-import {
-  type CassioError,
-  editLine,
-  encodeValue,
-  type LineEdit,
-  type SerialAnswer,
-} from '@cassiopeia/protocol'
+import { editLine, encodeValue, type LineEdit, type SerialAnswer } from '@cassiopeia/protocol'
 import type { AtomicCalls } from '../atomic/atomic-calls'
 import { conditionalReceipt, entryOf, publicStamp } from '../atomic/conditions'
-import { isUnknownToNode } from '../atomic/counters'
 import type { Entry } from '../dispatch/answers'
 import { encodeKey, type Key } from '../keys/keys'
 import type { CoordinationClient } from './coordination-client'
@@ -19,8 +12,6 @@ import { SharedValue } from './shared-value'
  * applies them. So edits never conflict, and take effect in arrival order.
  */
 export class SharedLine extends SharedValue<LockLine> {
-  private lacksLineCommand = false
-
   constructor(
     client: CoordinationClient,
     key: Key,
@@ -48,30 +39,19 @@ export class SharedLine extends SharedValue<LockLine> {
    */
   async edit(edit: LineEdit): Promise<string | undefined> {
     const command = { do: 'line', edit: encodeValue(edit).bytes } as const
-    const isUpkeep = 'beat' in edit || 'leave' in edit
-    if (!this.lacksLineCommand) {
-      if (!this.isUnsure && editLine(this.latest, edit) === this.latest) return undefined
-      let answer: SerialAnswer | undefined
-      const { applied, stamp, current } = await this.settle(async () => {
-        try {
-          answer = await this.atomic.run(encodeKey(this.key), command, {})
-          return conditionalReceipt(answer)
-        } catch (error) {
-          this.lacksLineCommand = isUnknownToNode(error)
-          // An earlier node may know the command, but not this edit.
-          const { code, applied } = error as CassioError
-          const isNew = !(isUpkeep || 'join' in edit) && code === 'CASSIO_INVALID'
-          if (!(this.lacksLineCommand || isNew) || applied !== 'none') throw error
-          return { applied: false, stamp: '' }
-        }
-      })
-      if (applied) {
-        if (answer?.isAlone === true) this.see({ value: editLine(undefined, edit)!, stamp })
-        else if (!isUpkeep) this.isUnsure = true
-        return stamp
-      }
-      if (answer !== undefined) this.see(current as Entry<LockLine> | undefined)
+    if (!this.isUnsure && editLine(this.latest, edit) === this.latest) return undefined
+    let answer: SerialAnswer | undefined
+    const { applied, stamp, current } = await this.settle(async () => {
+      answer = await this.atomic.run(encodeKey(this.key), command, {})
+      return conditionalReceipt(answer)
+    })
+    if (applied) {
+      const isUpkeep = 'beat' in edit || 'leave' in edit
+      if (answer?.isAlone === true) this.see({ value: editLine(undefined, edit)!, stamp })
+      else if (!isUpkeep) this.isUnsure = true
+      return stamp
     }
+    if (answer !== undefined) this.see(current as Entry<LockLine> | undefined)
     // No node has made the edit. Fall back to a conditional write, which is skipped if the edit
     // would change nothing.
     return (await this.change((line) => editLine(line, edit))).stamp

@@ -16,7 +16,7 @@ import {
 import type { Session } from '../connection/session'
 import type { Caller } from '../dispatch/caller'
 import { ANY_NODE } from '../dispatch/routing-policy'
-import { abortedError, explainUnsupported } from '../failures'
+import { abortedError } from '../failures'
 import type {
   CqlBatchOptions,
   CqlPageOptions,
@@ -110,7 +110,7 @@ export class ClientCql {
 
   /**
    * Follows the changes of a table. It needs the grant `read-table`. The watch fails with
-   * CASSIO_INVALID when the table is dropped, and with CASSIO_REFUSED below feature level 8.
+   * CASSIO_INVALID when the table is dropped.
    * @param table Its name as in a statement, such as `orders` or `shop.orders`.
    */
   watch<Row = CqlRow>(table: string, options: TableWatchOptions = {}): TableWatch<Row> {
@@ -139,13 +139,9 @@ export class ClientCql {
     const routing = { isOnce: !isRead && !isIdempotent }
     return async (cursor, pageSize) => {
       const params: CqlParams = { ...shared, cursor, pageSize }
-      try {
-        return await session.calls.run(isRead ? 'other' : 'write', () =>
-          caller.call<CqlPage>(method, params, ANY_NODE, { timeoutMs, signal }, routing),
-        )
-      } catch (error) {
-        throw explainUnsupported(error, 'client.cql')
-      }
+      return await session.calls.run(isRead ? 'other' : 'write', () =>
+        caller.call<CqlPage>(method, params, ANY_NODE, { timeoutMs, signal }, routing),
+      )
     }
   }
 }

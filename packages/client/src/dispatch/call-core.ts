@@ -1,7 +1,7 @@
 import type { Random } from '@cassiopeia/env'
 import { CassioError, formatDuration, invariant, isStaleEdit } from '@cassiopeia/protocol'
 import { failsEarly } from '../connection/request'
-import { abortedError, heldBackError, isUnsupported, withoutStack } from '../failures'
+import { abortedError, heldBackError, withoutStack } from '../failures'
 import { CallKinds } from './call-kind'
 import type { Attempt, CallState, Operation } from './operation'
 import {
@@ -195,10 +195,10 @@ export class CallCore {
     // Either the node's map or the client's is old. A call with a `binding` looks its keyspace up
     // again. Transactions have no binding, so they ask another node.
     if (lacksKeyspace(operation, error)) return operation.binding ? 'pause' : 'askAnother'
-    // A CQL statement's error tells whether it may have run. In an upgrade, only some nodes can.
+    if (lacksReplicas(error)) return 'askAnother'
+    // A CQL statement's error tells whether it may have run.
     const { kind, isOnce } = operation
     const isStatement = kind === CallKinds.cqlRead || kind === CallKinds.cqlWrite
-    if (lacksReplicas(error) || (isStatement && isUnsupported(error))) return 'askAnother'
     return actionAfter(error.code, isOnce && !isStatement)
   }
 

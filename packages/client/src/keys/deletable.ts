@@ -23,16 +23,12 @@ export function deletionLevel(asked: ConsistencyCode, keyspace: Replication): Co
  * @throws CassioError CASSIO_FORBIDDEN.
  */
 export async function checkDeletable(
-  asked: Promise<Whoami>,
+  whoami: Whoami,
   prefix: Buffer,
   keysOf: (prefix: Buffer) => AsyncIterable<Buffer>,
   keyspaceId?: number,
 ): Promise<void> {
-  const whoami = await asked.catch((error: CassioError) => {
-    // CASSIO_INVALID means that the node is too old to have users, so there is nothing to check.
-    if (error.code !== 'CASSIO_INVALID') throw error
-  })
-  if (whoami === undefined || whoami.isRoot) return
+  if (whoami.isRoot) return
   const all = Permissions.of(whoami)
   const permissions = keyspaceId === undefined ? all : all.inKeyspace(keyspaceId)
   for (const readable of permissions.readableWithin(prefix).prefixes) {

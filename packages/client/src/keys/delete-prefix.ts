@@ -45,7 +45,7 @@ async function scanAndDelete(
   const keysOf = (prefix: Buffer) =>
     beginScan(scanCallerOf(caller), { ...calls, prefix }, true, keyOf)
   if (core.session.mayBeUser) {
-    const whoami = new ClientAccess(core.session.calls.admit(caller.root)).whoami({
+    const whoami = await new ClientAccess(core.session.calls.admit(caller.root)).whoami({
       timeoutMs,
       signal,
     })

@@ -21,7 +21,6 @@ import {
   wholeNumber,
 } from '../call-options'
 import type { Caller } from '../dispatch/caller'
-import { explainUnsupported } from '../failures'
 import { StoredValue } from './stored-value'
 
 /** Options of `items` and `itemPages`. `timeoutMs` applies to each page. */
@@ -94,9 +93,7 @@ async function* pagesFrom<Item>(
 ): AsyncGenerator<ItemsPage<Item>, void> {
   const hash = keyHash(first.key, 0, first.key.length)
   for (let params = first; ; ) {
-    const answer = await caller.call<ItemsAnswer>('items', params, hash, options).catch((error) => {
-      throw explainUnsupported(error, 'items')
-    })
+    const answer = await caller.call<ItemsAnswer>('items', params, hash, options)
     if (answer.found !== undefined || answer.isChanged) yield pageOf<Item>(answer)
     if (answer.next === undefined) return
     params = { ...first, cursor: answer.next }

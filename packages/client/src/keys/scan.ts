@@ -1,25 +1,20 @@
 import {
   CassioError,
-  CellPacker,
   type CollectionInfo,
   type ConsistencyCode,
   type ControlMethod,
-  cellFault,
   cellKey,
   cellKind,
   cellSize,
   cellValue,
   consistencyName,
   isTombstone,
-  isWithin,
   type KeyBounds,
   omittedIn,
   type PackedScanPage,
   packedCellsFault,
   type ScanCursor,
-  type ScanPage,
   type ScanParams,
-  spanOf,
 } from '@cassiopeia/protocol'
 import {
   type CallOptions,
@@ -32,7 +27,7 @@ import {
   signalOf,
 } from '../call-options'
 import { type Entry, protocolError, readEntry, readStored, readValue } from '../dispatch/answers'
-import { abortedError, explainUnsupported } from '../failures'
+import { abortedError } from '../failures'
 import { decodeTextKey, encodeBound, encodeKey } from './keys'
 
 /** A key and its newest version, as a scan returns it. */
@@ -188,7 +183,7 @@ class ScanIterator<Item> implements AsyncGenerator<Item, void, undefined> {
   /** Fetches a page, and sets `params` to where the next one begins. */
   private async load(params: ScanParams): Promise<Buffer> {
     this.params = undefined
-    const { cells, next } = readPage(await this.fetch(params), params)
+    const { cells, next } = readPage(await this.fetch(params))
     if (next === undefined) return cells
     if (!advances(params, next)) throw protocolError('a page of the scan does not advance it')
     const { afterKey: _, ...rest } = params
@@ -235,17 +230,13 @@ export function readScanEntry(
   }
 }
 
-/** Reads a page in either format, packed or cell by cell. */
-function readPage(result: unknown, params: ScanParams): PackedScanPage {
-  const page = result as Partial<PackedScanPage | ScanPage> | null
+function readPage(result: unknown): PackedScanPage {
+  const page = result as Partial<PackedScanPage> | null
   const given: unknown = page?.cells
-  let cells: Buffer
-  if (Array.isArray(given)) cells = packCellList(given, params)
-  else if (given instanceof Uint8Array) {
-    cells = Buffer.from(given.buffer, given.byteOffset, given.byteLength)
-    const fault = packedCellsFault(cells)
-    if (fault !== undefined) throw damaged(fault)
-  } else throw damaged('it has no cells')
+  if (!(given instanceof Uint8Array)) throw damaged('it has no cells')
+  const cells = Buffer.from(given.buffer, given.byteOffset, given.byteLength)
+  const fault = packedCellsFault(cells)
+  if (fault !== undefined) throw damaged(fault)
   const next = page?.next
   if (next === undefined || next === null) return { cells }
   const { partition, afterKey } = next
@@ -253,20 +244,6 @@ function readPage(result: unknown, params: ScanParams): PackedScanPage {
   if (afterKey === undefined || afterKey === null) return { cells, next: { partition } }
   if (!((afterKey as unknown) instanceof Uint8Array)) throw damaged('afterKey is not bytes')
   return { cells, next: { partition, afterKey: Buffer.from(afterKey) } }
-}
-
-/** Packs a page from an older node. Such nodes ignore `from` and `to`, so this filters by them. */
-function packCellList(cells: readonly unknown[], params: ScanParams): Buffer {
-  const span = spanOf(params)
-  const packer = new CellPacker()
-  for (const cell of cells) {
-    if (!(cell instanceof Uint8Array)) throw damaged('a cell is not bytes')
-    const bytes = Buffer.from(cell.buffer, cell.byteOffset, cell.byteLength)
-    const fault = cellFault(bytes, 0, bytes.length)
-    if (fault !== undefined) throw damaged(fault)
-    if (isWithin(cellKey(bytes, 0), span)) packer.add(bytes, 0, false)
-  }
-  return packer.finish()
 }
 
 /** Whether the next page begins after this one. If not, the scan would never end. */
@@ -307,13 +284,8 @@ export function beginScan<Item>(
     keysOnly,
     packed: true,
   }
-  const inPartitions: FetchPage = (page) => caller.call('scan', page, callOptions)
-  const inOrderOfKeys: FetchPage = (page) => {
-    return caller.call('scan-by-key', page, callOptions).catch((error: unknown) => {
-      throw explainUnsupported(error, 'scan in the order of keys')
-    })
-  }
-  const fetch = isByKey ? inOrderOfKeys : inPartitions
+  const fetch: FetchPage = (page) =>
+    caller.call(isByKey ? 'scan-by-key' : 'scan', page, callOptions)
   return new ScanIterator(fetch, params, scanSizesOf(options), (cells, at) => {
     if (signal?.aborted) throw abortedError('none', signal)
     return itemOf(cells, at)

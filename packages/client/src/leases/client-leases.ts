@@ -4,7 +4,6 @@ import { type CallOptions, checkCallback, checkNames } from '../call-options'
 import { closedError } from '../connection/open-calls'
 import type { Caller } from '../dispatch/caller'
 import { ANY_NODE } from '../dispatch/routing-policy'
-import { explainUnsupported } from '../failures'
 import { encodeKey, type Key } from '../keys/keys'
 import type { HeldLease } from './held-lease'
 import type { Lease, LeaseInfo, LeaseListOptions, LeaseOptions } from './lease'
@@ -97,8 +96,7 @@ export class ClientLeases {
     const lease: RetakingLease = new loaded.RetakingLease(first, options, {
       ports: this.caller.session.ports,
       calls: this.caller.session.calls,
-      retake: (lost) => sessions.retake(lost),
-      isReplaced: (write) => sessions.isReplaced(write),
+      retake: () => sessions.take(),
       publicKey: (key) => key.toString('utf8', prefixBytes),
       onOver: () => void this.caller.session.holdings.delete(lease),
     })
@@ -106,11 +104,7 @@ export class ClientLeases {
   }
 
   private async page(params: object, limits: CallOptions): Promise<LeasesAnswer> {
-    try {
-      return await this.caller.call('leases', params, ANY_NODE, limits)
-    } catch (error) {
-      throw explainUnsupported(error, 'leases')
-    }
+    return await this.caller.call('leases', params, ANY_NODE, limits)
   }
 }
 

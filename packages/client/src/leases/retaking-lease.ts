@@ -17,9 +17,7 @@ export interface RetakingOwner {
    * Takes the lease's name again, and returns a new session (a period of holding the name).
    * @throws CassioError CASSIO_LOCKED while another program holds the name.
    */
-  retake(lost: HeldLease): Promise<HeldLease>
-  /** Whether another writer has replaced the value. Undefined if the nodes do this check. */
-  isReplaced(write: LeaseWrite): Promise<boolean> | undefined
+  retake(): Promise<HeldLease>
   /** Removes the prefix of a `PrefixedClient`. */
   publicKey(key: Buffer): string
   /** Called when `disconnect` has nothing left to release. */
@@ -55,7 +53,6 @@ export class RetakingLease implements Lease {
   private problem: CassioError | undefined
   /** The session that the latest attempt has started, or will start. Undefined if it fails. */
   private taking: Promise<HeldLease | undefined> | undefined
-  private rewriting: Promise<unknown> | undefined
   private isRepairing = false
   private isOver = false
 
@@ -94,12 +91,9 @@ export class RetakingLease implements Lease {
   async release(): Promise<void> {
     this.stop()
     this.owner.onOver()
-    const { rewriting } = this
     // A take in flight may replace the session. The keys then go with the new session.
-    const releaseNext = () => this.taking?.then((next) => next?.release())
-    // Wait for the rewrite: an older node deletes only the keys that this session has written.
-    if (rewriting === undefined) await Promise.all([this.session.release(), releaseNext()])
-    else await this.owner.calls.finish(() => rewriting.then(() => this.session.release()))
+    const releasingNext = this.taking?.then((next) => next?.release())
+    await Promise.all([this.session.release(), releasingNext])
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -206,7 +200,7 @@ export class RetakingLease implements Lease {
   }
 
   private async retake(): Promise<void> {
-    const taking = this.owner.retake(this.session)
+    const taking = this.owner.retake()
     this.taking = taking.catch(() => undefined)
     const session = await taking
     if (this.isOver) await session.release()
@@ -216,23 +210,15 @@ export class RetakingLease implements Lease {
   private async rewrite(): Promise<void> {
     const { memory, owner } = this
     const rewriteOne = async (write: RememberedWrite): Promise<void> => {
-      const check = write.storedUnder === undefined ? undefined : owner.isReplaced(write)
-      const isReplaced = check !== undefined && (await check)
-      if (!memory.isLatest(write)) return
       try {
-        if (!isReplaced) return await this.send(write)
-        memory.forget(write)
+        return await this.send(write)
       } catch (error) {
         if (memory.isLatest(write)) throw error
         if (memory.has(write)) return
       }
       if (write.value !== null) this.leftKeys?.push(owner.publicKey(write.key))
     }
-    const rewritten = allWritten(this.unsent().map(rewriteOne))
-    this.rewriting = rewritten.catch(() => {})
-    await rewritten.finally(() => {
-      this.rewriting = undefined
-    })
+    await allWritten(this.unsent().map(rewriteOne))
   }
 
   private report(error: CassioError): void {

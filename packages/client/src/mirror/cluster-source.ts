@@ -36,7 +36,6 @@ export function clusterSource(
     from: undefined,
     timeoutMs: SILENCE_MS,
     waitMs: WAIT_MS,
-    needsFreshness: true,
     needsParents,
   }
 

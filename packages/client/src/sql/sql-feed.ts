@@ -9,7 +9,6 @@ import {
 } from '@cassiopeia/protocol'
 import type { PoolNode } from '../connection/pool-node'
 import { ANY_NODE } from '../dispatch/routing-policy'
-import { explainUnsupported } from '../failures'
 import { isOfNode, type SqlRequests } from './sql-requests'
 import { LiveQuery, type SqlSubscription, type SubscriptionOwner } from './sql-subscription'
 import type { SqlSubscribeOptions } from './sql-types'
@@ -116,7 +115,7 @@ export class SqlFeed implements SubscriptionOwner {
           continue
         }
         this.requests.avoid(node)
-        const error = session.loginError ?? (explainUnsupported(given, 'SQL') as CassioError)
+        const error = session.loginError ?? (given as CassioError)
         const isLoggedOut = error.code === 'CASSIO_UNAUTHORIZED' && !session.expectsLogin
         const isFinal = isLoggedOut || error.code === 'CASSIO_FORBIDDEN'
         for (const query of [...this.queries.keys()]) {

@@ -14,7 +14,7 @@ import { type CallOptions, signalOf, timeoutOf } from '../call-options'
 import type { PoolNode } from '../connection/pool-node'
 import type { Caller } from '../dispatch/caller'
 import { ANY_NODE } from '../dispatch/routing-policy'
-import { abortedError, explainUnsupported } from '../failures'
+import { abortedError } from '../failures'
 import { TIMEOUT_MS_MAX } from '../options'
 import { checkText } from './sql-rows'
 
@@ -79,7 +79,6 @@ export class SqlRequests {
     const { clock, timers } = session.ports
     const signal = signalOf(options)
     const untilMs = clock.monotonicMs() + this.timeoutOf(options)
-    const withoutSql = new Set<PoolNode>()
     for (;;) {
       if (signal?.aborted) throw abortedError('none', signal)
       const node = await session.calls.resume(() => this.choose(isWrite))
@@ -94,19 +93,18 @@ export class SqlRequests {
         if (answer.head.seen) this.writes.set(answer.head.seen, node!)
         return answer
       } catch (given) {
-        const error = explainUnsupported(given, 'SQL') as CassioError
-        if (error !== given) withoutSql.add(node!)
+        const error = given as CassioError
         const isRenewed = error.code === 'CASSIO_UNAUTHORIZED' && session.isRenewed(connection)
         const isTransient =
           (isOfNode(error.code) || isRenewed) && !(isWrite && error.applied !== 'none')
-        if (error !== given || isOfNode(error.code)) this.avoid(node)
+        if (isOfNode(error.code)) this.avoid(node)
         if (session.isClosed || clock.monotonicMs() + PAUSE_MS >= untilMs) throw error
         const { ready } = session.dispatcher().pool
-        const isUnusable = (each: PoolNode) => withoutSql.has(each) || (isWrite && each.isReadOnly)
+        const isUnusable = (each: PoolNode) => isWrite && each.isReadOnly
         // Just after connecting, other nodes are not ready yet.
         const hasNoCandidate =
           ready.length > 0 && ready.every(isUnusable) && !this.mayFindOthers(untilMs, options)
-        if (hasNoCandidate || !(isTransient || error !== given)) throw error
+        if (hasNoCandidate || !isTransient) throw error
         await sleep(timers, PAUSE_MS)
       }
     }

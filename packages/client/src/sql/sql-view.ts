@@ -15,7 +15,6 @@ import type { AtomicCalls } from '../atomic/atomic-calls'
 import { checkNames } from '../call-options'
 import type { Caller } from '../dispatch/caller'
 import { ANY_NODE } from '../dispatch/routing-policy'
-import { explainUnsupported } from '../failures'
 import type { ScanCaller } from '../keys/scan'
 import { clusterSource } from '../mirror/cluster-source'
 import { TIMEOUT_MS_MAX } from '../options'
@@ -214,21 +213,17 @@ function clientSqlStore({ caller, scans, atomic }: ViewCallers): SqlStore {
       return { stamp: stamp!, value: found }
     },
     async commit(params, timeoutMs) {
-      try {
-        const options = within(timeoutMs)
-        const answer = await caller.call<TransactionAnswer>(
-          'transaction',
-          params,
-          ANY_NODE,
-          options,
-          {
-            isOnce: true,
-          },
-        )
-        return answer.applied
-      } catch (error) {
-        throw explainUnsupported(error, 'transactions')
-      }
+      const options = within(timeoutMs)
+      const answer = await caller.call<TransactionAnswer>(
+        'transaction',
+        params,
+        ANY_NODE,
+        options,
+        {
+          isOnce: true,
+        },
+      )
+      return answer.applied
     },
   }
 }

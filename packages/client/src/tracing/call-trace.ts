@@ -51,9 +51,7 @@ export class CallTrace {
     if (this.context === undefined) return
     this.requests += 1
     this.last = attempt
-    const { takesTraces, takesTraceStates } = attempt.connection
-    if (!takesTraces) return
-    writer.write(MessageType.TRACE, encodeTrace(attempt.id, this.context, takesTraceStates))
+    writer.write(MessageType.TRACE, encodeTrace(attempt.id, this.context, true))
   }
 
   /**

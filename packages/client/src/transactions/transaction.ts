@@ -5,7 +5,6 @@ import { type CallOptions, checkNames, OptionNames, signalOf, timeoutOf } from '
 import type { Caller } from '../dispatch/caller'
 import { CLAIMED } from '../dispatch/order/places'
 import { ANY_NODE } from '../dispatch/routing-policy'
-import { explainUnsupported } from '../failures'
 import type { Transaction } from './draft'
 import { KeyClaims } from './key-claims'
 import { TransactionGroups } from './transaction-groups'
@@ -92,11 +91,7 @@ export class TransactionCalls {
     options: CallOptions,
   ): Promise<TransactionAnswer> {
     const isOnce = params.writes.length > 0
-    try {
-      return await this.caller.call('transaction', params, ANY_NODE, options, { isOnce })
-    } catch (error) {
-      throw explainUnsupported(error, 'transactions')
-    }
+    return await this.caller.call('transaction', params, ANY_NODE, options, { isOnce })
   }
 }
 

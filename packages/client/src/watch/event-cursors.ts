@@ -11,7 +11,7 @@
  * with a lower stamp, and would be lost.
  *
  * The text is the node's cursor, '=', and the description. Base64 ends at '=', so nodes ignore the
- * description when an earlier SDK or an HTTP request passes it on.
+ * description when an HTTP request passes it on.
  */
 import { type StampText, sha256Of, stampTextMs } from '@cassiopeia/protocol'
 

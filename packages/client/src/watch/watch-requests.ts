@@ -18,7 +18,7 @@ import { pause } from '../coordination/waiting'
 import type { Caller } from '../dispatch/caller'
 import { ANY_NODE, isSlow } from '../dispatch/routing-policy'
 import { notify } from '../events'
-import { abortedError, explainUnsupported } from '../failures'
+import { abortedError } from '../failures'
 
 export interface WatchSettings {
   readonly filter: WatchFilter | WatchedTable
@@ -31,8 +31,6 @@ export interface WatchSettings {
   readonly waitMs: number
   /** The least time to find another node. An idle poll may have used up all of `timeoutMs`. */
   readonly failoverMs?: number
-  /** Whether to prefer nodes that say how far the watch is behind. Older releases do not say it. */
-  readonly needsFreshness?: boolean
   /** See `WatchParams`. */
   readonly needsParents?: boolean
   /** Whether a request waits up to `timeoutMs` for new credentials when the login has ended. */
@@ -75,8 +73,6 @@ export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
   private answered = 0
   private hasBegun = false
   private graceMs = GRACE_MS
-  /** Nodes whose release lacks watches, or a feature of them that this watch needs. */
-  private readonly unsupported = new Set<PoolNode>()
 
   constructor(
     private readonly caller: Caller,
@@ -102,7 +98,7 @@ export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
   /** Asks the node to confirm right away that it has reported all writes so far. Never fails. */
   hurry(): void {
     if (this.signal.aborted) return
-    // If this fails, as on an older node, the confirmation takes a few seconds.
+    // If this fails, the confirmation takes a few seconds.
     const mark = this.caller.session.ports.clock.monotonicMs()
     this.tell('watch-hurry', { id: this.id, mark })
   }
@@ -146,16 +142,11 @@ export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
       }
       if (session.isClosed) session.dispatcher()
       if (signal.aborted) throw abortedError('none', signal)
-      const explained = explainUnsupported(failure, isOfTable ? 'watches of tables' : 'watches')
-      const isOlder = explained !== failure && this.node !== undefined
-      if (isOlder) this.unsupported.add(this.node!)
-      failure = explained
       const { code } = failure as CassioError
       // A login that has ended may be renewed.
       const isHopeless =
         (isOfTable ? isRejected : isMistake)(code) && code !== 'CASSIO_UNAUTHORIZED'
-      // While any node is older, no node can watch a table.
-      const isFinal = (!isOlder || isOfTable) && (isHopeless || code === 'CASSIO_ABORTED')
+      const isFinal = isHopeless || code === 'CASSIO_ABORTED'
       // If an answer is still arriving, its repeat would not come in time either.
       if (code === 'CASSIO_TIMEOUT' && isLinkBusy(this.node)) this.graceMs = SLOW_GRACE_MS
       this.leaveNode()
@@ -180,7 +171,7 @@ export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
 
   private async poll(target: PoolNode): Promise<TimedAnswer<Answer>> {
     const { id, cursor, answered, signal, caller } = this
-    const { filter, level, waitMs, needsFreshness, needsParents } = this.terms
+    const { filter, level, waitMs, needsParents } = this.terms
     const params: WatchParams<typeof filter> = {
       id,
       filter,
@@ -201,8 +192,7 @@ export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
     }
     this.answered = answer.number
     this.cursor = answer.place
-    const { staleMs, waitedMs, wallMs, reached = Number.NEGATIVE_INFINITY } = answer
-    if (needsFreshness && wallMs === undefined) this.avoid(target)
+    const { staleMs, waitedMs, reached = Number.NEGATIVE_INFINITY } = answer
     // Count from the send time: the answer may have been in transit for a long time.
     const madeMs = sentAtMs + heldAtLeastMs(waitedMs)
     const currentMs = typeof staleMs === 'number' ? Math.max(madeMs - staleMs, reached) : undefined
@@ -218,20 +208,7 @@ export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
 
   private get isOnSlowNode(): boolean {
     const { near } = this.caller.session.dispatcher().pool
-    return this.node !== undefined && isSlow(this.node, this.supportedAmong(near))
-  }
-
-  private supportedAmong(nodes: readonly PoolNode[]): readonly PoolNode[] {
-    const supported = nodes.filter((node) => !this.unsupported.has(node))
-    // If all nodes are older ones, try them again: they may have been upgraded.
-    return supported.length > 0 ? supported : nodes
-  }
-
-  /** Marks the node as too old, and moves the watch away if another connected node may be newer. */
-  private avoid(node: PoolNode): void {
-    this.unsupported.add(node)
-    const { ready } = this.caller.session.dispatcher().pool
-    if (ready.some((each) => !this.unsupported.has(each))) this.leaveNode()
+    return this.node !== undefined && isSlow(this.node, near)
   }
 
   /** Picks a random node that is not slow, preferably in the client's datacenter, and makes a new watch id. */
@@ -243,8 +220,8 @@ export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
     const isNear = isLocal || pool.near.some((node) => node.isResponsive(clock.monotonicMs()))
     const isWaitingForNear = pool.near.length === 0 && pool.isDiallingNear
     if (!isNear && !isWaitingForNear) pool.locality?.reachOut()
-    const supported = this.supportedAmong(isNear ? pool.near : pool.ready)
-    const ready = supported.filter((node) => !isSlow(node, supported))
+    const nodes = isNear ? pool.near : pool.ready
+    const ready = nodes.filter((node) => !isSlow(node, nodes))
     this.id = random.bytes(16).toString('hex')
     this.answered = 0
     return ready[Math.floor(random.unit() * ready.length)]

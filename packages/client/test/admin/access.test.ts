@@ -44,15 +44,6 @@ describe('client: access', () => {
     expect(error).toMatchObject({ code: 'CASSIO_TIMEOUT', applied: 'unknown' })
   })
 
-  it('a node of an older version: the error says to upgrade it', async () => {
-    const world = await World.make()
-    const client = await world.connected()
-    serveAll(world, (request) => {
-      request.fault(new CassioError('CASSIO_INVALID', 'there is no method "whoami"'))
-    })
-    expect((await world.failure(client.access.whoami())).message).toMatch(/no users: upgrade it/)
-  })
-
   it.each<[string, (client: CassioClient) => Promise<unknown>]>([
     ['get', (client) => client.get('k')],
     ['set', (client) => client.withPrefix('p/').set('k', 1)],

@@ -34,10 +34,9 @@ export class FakeRepair {
   ) {
     node.script = (request) => {
       if (request.type !== MessageType.CALL || request.call.method !== 'repair') return false
-      // Like a node of an earlier version, this one ignores whose run it is.
-      const { run: _, ...params } = request.call.params as RepairParams
+      const { run, ...params } = request.call.params as RepairParams
       this.asked.push(params)
-      if (!this.script(params, request)) request.result(this.serve(params))
+      if (!this.script(params, request)) request.result(this.serve(params, run))
       return true
     }
   }
@@ -46,12 +45,12 @@ export class FakeRepair {
     return this.asked.map(({ action }) => action)
   }
 
-  private serve({ action, partitions }: RepairParams): RepairProgress {
+  private serve({ action, partitions }: RepairParams, run = 0): RepairProgress {
     const { progress } = this
     if (action === 'start' && !progress.running) {
       const total = this.leads.filter((each) => partitions?.includes(each) ?? true).length
       const zero = { done: 0, verified: 0, differed: 0, cells: 0, bytes: 0, failures: [] }
-      this.progress = { ...zero, total, running: total > 0 }
+      this.progress = { ...zero, run, total, running: total > 0 }
     } else if (action === 'stop') {
       this.progress = { ...progress, running: false, done: progress.total }
     } else if (action === 'progress' && progress.running) {
@@ -65,6 +64,7 @@ export class FakeRepair {
     const done = Math.min(total, this.progress.done + this.step)
     const blocked = this.blocked.reduce((sum, { partitions }) => sum + partitions, 0)
     this.progress = {
+      ...this.progress,
       running: done < total,
       total,
       done,
@@ -77,8 +77,8 @@ export class FakeRepair {
   }
 }
 
-/** What a node says that is too old to know of repairs. */
-export function unknownMethod(_: RepairParams, request: FakeRequest): boolean {
-  request.fault(new CassioError('CASSIO_INVALID', 'there is no method "repair"'))
+/** A node's refusal to repair. */
+export function refuseRepair(_: RepairParams, request: FakeRequest): boolean {
+  request.fault(new CassioError('CASSIO_INVALID', 'the request is malformed'))
   return true
 }

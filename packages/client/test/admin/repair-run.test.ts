@@ -1,6 +1,6 @@
 import type { RepairReport } from '../../src'
 import { World } from '../world'
-import { FakeRepair, unknownMethod } from './fake-repair'
+import { FakeRepair, refuseRepair } from './fake-repair'
 
 /** The fake map has 1,024 partitions. */
 const ALL = 1024
@@ -244,12 +244,12 @@ describe('client: repair', () => {
 
   it('client: repair: no node supports it: CASSIO_INVALID; one node does not: a failure', async () => {
     const { world, client, n1, repairs } = await repairable()
-    n1.script = unknownMethod
+    n1.script = refuseRepair
     expect((await world.run(client.repair())).failures[0]).toMatchObject({
       node: 'n1:9000',
-      reason: 'it refused: CASSIO_INVALID: there is no method "repair"',
+      reason: 'it refused: CASSIO_INVALID: the request is malformed',
     })
-    for (const repair of repairs) repair.script = unknownMethod
+    for (const repair of repairs) repair.script = refuseRepair
     expect(await world.failure(client.repair())).toMatchObject({ code: 'CASSIO_INVALID' })
   })
 

@@ -187,7 +187,7 @@ describe('client: members', () => {
       request.fault(new CassioError('CASSIO_INVALID', 'there is no method "members"'))
     })
     const error = await world.failure(client.members())
-    expect(error.message).toMatch(/older version, which has no members/)
+    expect(error.message).toMatch(/older version, which has no call "members"/)
   })
 })
 

@@ -1,13 +1,5 @@
 import { nextPlacement } from '@cassiopeia/placement'
-import {
-  CassioError,
-  CELL_STAMP_AT,
-  ConsistencyLevel,
-  FeatureLevel,
-  MessageType,
-  schemeOf,
-  stampMs,
-} from '@cassiopeia/protocol'
+import { CassioError, CELL_STAMP_AT, MessageType, schemeOf, stampMs } from '@cassiopeia/protocol'
 import type { ClientOptions } from '../../src'
 import { World } from '../world'
 
@@ -18,7 +10,6 @@ const LOCAL = { consistency: 'LOCAL_QUORUM' } as const
 
 /** Three datacenters, of which east is the home, and a client that knows only n4 in west. */
 async function threeSites(options: ClientOptions) {
-  const featureLevelMax = FeatureLevel.datacenters
   const world = await World.make({ nodes: Object.values(SITES).flat() })
   const siteOf = (rack: string) => NAMES.find((name) => SITES[name].includes(rack as never))!
   const members = world.cluster.map!.members.map((each) => ({
@@ -32,10 +23,6 @@ async function threeSites(options: ClientOptions) {
   })
   const scheme = schemeOf({ east: 2, north: 1, west: 2 }, ['east'])
   world.cluster.map = { ...world.cluster.map!, members, tables, scheme }
-  for (const node of world.all) {
-    node.onHandshake = (type, message) =>
-      type === MessageType.WELCOME ? { ...(message as object), featureLevelMax } : message
-  }
   const client = await world.connected({ contactPoints: ['n4:9000'], ...options })
   const events: string[] = []
   client.on('datacenterChanged', ({ from, to }) => void events.push(`${from} > ${to}`))
@@ -163,19 +150,6 @@ test('datacenters: a missing or mistyped name: the error lists the right ones', 
     })
   }
   expect(() => world.client({ failover: ['east'] })).toThrow('failover needs datacenter')
-})
-
-test('datacenters: nodes of an earlier release: get the levels that they know', async () => {
-  const world = await World.make({ nodes: ['n1'] })
-  const client = await world.connected({ contactPoints: ['n1:9000'] })
-  for (const consistency of ['LOCAL_ONE', 'LOCAL_QUORUM', 'EACH_QUORUM'] as const) {
-    await world.run(client.get('key', { consistency }))
-  }
-  await world.run(client.keys(LOCAL).next())
-  const { ONE, QUORUM } = ConsistencyLevel
-  const node = world.node('n1')
-  expect(node.ofType(MessageType.GET).map(({ level }) => level)).toEqual([ONE, QUORUM, QUORUM])
-  expect(node.requests.at(-1)!.call.params).toMatchObject({ level: 'QUORUM' })
 })
 
 test("datacenters: an atomic operation: has the client's level, or that of its call", async () => {

@@ -172,12 +172,15 @@ describe('client: scans', () => {
   it.each<[string, unknown]>([
     ['no page', null],
     ['no cells', { cells: 7 }],
-    ['a cell of text', { cells: ['cell'] }],
-    ['a damaged cell', { cells: [Buffer.alloc(40)] }],
-    ['a next without a place', { cells: [], next: {} }],
-    ['a next that is where we are', { cells: [], next: { partition: 0 } }],
-    ['a next that goes back', { cells: [], next: { partition: -1 } }],
-    ['a next with a key of text', { cells: [], next: { partition: 0, afterKey: 'k' } }],
+    ['cells of text', { cells: 'cell' }],
+    ['a damaged cell', { cells: Buffer.alloc(40) }],
+    ['a next without a place', { cells: Buffer.alloc(0), next: {} }],
+    ['a next that is where we are', { cells: Buffer.alloc(0), next: { partition: 0 } }],
+    ['a next that goes back', { cells: Buffer.alloc(0), next: { partition: -1 } }],
+    [
+      'a next with a key of text',
+      { cells: Buffer.alloc(0), next: { partition: 0, afterKey: 'k' } },
+    ],
   ])('client: a page with %s: CASSIO_PROTOCOL', async (_, page) => {
     const { world, client } = await filled(1)
     for (const node of world.all) {
@@ -198,7 +201,7 @@ describe('client: scans', () => {
           request.type === MessageType.CALL ? request.call.params : {}
         ) as ScanParams
         if (partition !== 0) return false
-        request.result({ cells: [], next: { partition: 7 } })
+        request.result({ cells: Buffer.alloc(0), next: { partition: 7 } })
         return true
       }
     }
