@@ -58,7 +58,7 @@ describe('formats: SQL', () => {
     ))
 
   deepTest(
-    'formats: SQL: a schema that 0.2.0 accepts is stored as its text, and no other is',
+    'formats: SQL: a new schema is stored as its text, unless that looks like version 2',
     async () => {
       const table = (rest: string) => `CREATE TABLE t (id INT PRIMARY KEY, ${rest}) STRICT`
       const plain = [
@@ -66,8 +66,6 @@ describe('formats: SQL', () => {
         table(
           '"unique" TEXT DEFAULT \'REFERENCES\', b TEXT DEFAULT CURRENT_TIME, c INT DEFAULT true',
         ),
-      ]
-      const others = [
         ...['a INT UNIQUE', 'a INT REFERENCES t', 'a INT AS (1)', 'a TEXT DEFAULT ""'].map(table),
         table('__proto__ INT'),
         table('a INT').replace('STRICT', ''),
@@ -77,8 +75,8 @@ describe('formats: SQL', () => {
         `PRAGMA foreign_keys = 0; ${table('a INT')}`,
         `CREATE TABLE IF NOT EXISTS sqlite_stat1 (tbl, idx, stat); ${table('a INT')}`,
         'CREATE VIEW v AS VALUES (1)',
-        `-- cassio schema, version 2\n${table('a INT')}`,
       ]
+      const others = [`-- cassio schema, version 2\n${table('a INT')}`]
       await inWorld(async (world) => {
         for (const sql of [...plain, ...others]) {
           await world.sql.applySchema({ sql: '', drop: true })

@@ -1,12 +1,5 @@
 import { MinHeap } from '@cassiopeia/env'
-import {
-  CELL_STAMP_AT,
-  cellExpiryMs,
-  cellKey,
-  KeyMap,
-  STAMP_BYTES,
-  stampMs,
-} from '@cassiopeia/protocol'
+import { CELL_STAMP_AT, cellExpiryMs, cellKey, KeyMap, STAMP_BYTES } from '@cassiopeia/protocol'
 import { type MirrorSink, NEVER, nameOfKey, type Removal, type SourceEvent } from './ports'
 
 /** A mirror's record of a key that has a value. */
@@ -109,11 +102,6 @@ export class Entries {
     if (wallMs >= this.expiredUntilMs - SKEW_MS) return false
     this.expiredUntilMs = NEVER
     return true
-  }
-
-  /** Estimates the nodes' time from a change's stamp, for older nodes that report no time. */
-  guessTime(cell: Buffer, nowMs: number): void {
-    if (!this.isTimeReported) this.offsetMs = stampMs(cell, CELL_STAMP_AT) - nowMs
   }
 
   /** Replaces whatever is known of the key. */

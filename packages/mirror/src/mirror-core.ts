@@ -90,8 +90,6 @@ export class MirrorCore {
   private scan = { number: 0, startMs: NEVER, isRunning: false }
   /** The start of the latest scan that could overtake the watch, for rule 4. */
   private leadingScan = { startMs: NEVER, startWallMs: NEVER }
-  /** Whether the watch reports how current it is. Nodes of older releases do not report that. */
-  isDated = true
 
   /** @param accepts Selects the keys to keep. */
   constructor(
@@ -110,7 +108,7 @@ export class MirrorCore {
    * would skip versions of busy keys. Rule 4 is not needed for such a scan.
    */
   get scansBehindWatch(): boolean {
-    return this.sink.onSkip !== undefined && this.isDated && !this.hasOpenGap
+    return this.sink.onSkip !== undefined && !this.hasOpenGap
   }
 
   get hasReads(): boolean {
@@ -152,12 +150,11 @@ export class MirrorCore {
     this.sink.onSkip?.()
   }
 
-  /** Brings forward the reads and scans that the mirror needs to be current up to `wantedMs`. */
+  /** Brings forward the reads that the mirror needs to be current up to `wantedMs`. */
   hurry(wantedMs: number): void {
     for (const read of this.reads.values()) {
       if (read.currentMs < wantedMs) read.dueMs = Math.min(read.dueMs, wantedMs)
     }
-    if (!this.isDated && this.scan.startMs < wantedMs) this.hasNewGap = true
   }
 
   /** Whether `cell` may be newer than the last version of its key that the mirror has seen. */
@@ -175,7 +172,6 @@ export class MirrorCore {
 
   /** Applies an event from a watch on the cluster. */
   onChanges({ cells, marks, parents, signal, currentMs, time }: SourceEvent, nowMs: number): void {
-    this.isDated = time !== undefined
     if (time !== undefined && this.entries.setTime(time, nowMs)) this.onGap()
     if (signal === 'gap') this.onGap()
     for (const [i, cell] of unpackCells(cells).entries()) {
@@ -305,9 +301,8 @@ export class MirrorCore {
       return
     }
     if (stamp <= known) return
-    entries.guessTime(cell, nowMs)
     const isConfirmed = entry?.scan === this.scan.number
-    if (isValueless || (!isConfirmed && this.mayPrecedeScan(cell, nowMs))) {
+    if (isValueless || (!isConfirmed && this.mayPrecedeScan(cell))) {
       this.scheduleRead(name, nowMs, stamp)
       return
     }
@@ -335,10 +330,9 @@ export class MirrorCore {
   }
 
   /** Whether this version from the watch may have been overwritten before the scan began. */
-  private mayPrecedeScan(cell: Buffer, nowMs: number): boolean {
+  private mayPrecedeScan(cell: Buffer): boolean {
     const { startMs, startWallMs } = this.leadingScan
-    const hasPassed = this.isDated ? this.watchedMs >= startMs : nowMs > startMs + IN_FLIGHT_MS
-    return !hasPassed || stampMs(cell, CELL_STAMP_AT) <= startWallMs
+    return this.watchedMs < startMs || stampMs(cell, CELL_STAMP_AT) <= startWallMs
   }
 
   /** Applies a version from a scan or a read. Returns false if a newer version is known. */

@@ -42,8 +42,6 @@ const STEADY_MS = 10_000
  */
 const FINAL_TRIES = 5
 const READS_IN_FLIGHT_MAX = 100
-/** The scan interval if the watch does not report how current it is (nodes of older releases). */
-const UNDATED_RESCAN_MS = 30_000
 /** The pause between periodic scans is at least this many times as long as the last scan took. */
 const RESCAN_PAUSE_FACTOR = 20
 /** Keys that expire within this time of each other are removed together. */
@@ -122,11 +120,6 @@ export class MirrorDriver {
     return wallMs === NEVER ? undefined : Math.floor(wallMs)
   }
 
-  /** Whether the watch reports how current it is. Nodes before 0.2.0 do not. */
-  get isDated(): boolean {
-    return this.core.isDated
-  }
-
   get bytesMax(): number {
     return this.options.bytesMax
   }
@@ -201,7 +194,6 @@ export class MirrorDriver {
     if (this.state.currentMs >= hurry.wantedMs || this.error !== undefined) return
     core.hurry(hurry.wantedMs)
     if (this.isReadIdle && core.hasReads) sleepers.read.wake()
-    if (core.needsScan) sleepers.scan.wake()
     const nowMs = this.nowMs()
     const isAsking = hurry.askedMs > hurry.reachedMs && nowMs - hurry.askedMs < HURRY_AGAIN_MS
     if (isAsking || hurry.reachedMs >= hurry.wantedMs || this.watching === undefined) return
@@ -261,10 +253,8 @@ export class MirrorDriver {
     let endedMs = 0
     let tookMs = 0
     while (this.error === undefined) {
-      const everyMs = core.isDated
-        ? options.rescanMs
-        : Math.min(options.rescanMs, UNDATED_RESCAN_MS)
-      const leftMs = endedMs + Math.max(everyMs, tookMs * RESCAN_PAUSE_FACTOR) - this.nowMs()
+      const leftMs =
+        endedMs + Math.max(options.rescanMs, tookMs * RESCAN_PAUSE_FACTOR) - this.nowMs()
       if (this.watching === undefined || (!core.needsScan && leftMs > 0)) {
         await this.sleepers.scan.sleep(Math.min(Math.max(leftMs, IDLE_MS), SLEEP_MS_MAX))
         continue

@@ -40,6 +40,4 @@ export interface SqlStore {
    * @returns false if a key has changed since it was read. Nothing was written then.
    */
   commit(params: TransactionParams, timeoutMs: number, access?: SqlAccess): Promise<boolean>
-  /** Fails if the cluster is below this feature level. Absent in clients, which set no schemas. */
-  requireLevel?(level: number, feature: string): Promise<void>
 }

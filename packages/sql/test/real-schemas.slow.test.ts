@@ -42,7 +42,6 @@ describe('sql: schemas of other tools', () => {
       const { notices } = await world.sql.applySchema({ sql: read('library.sql'), drop: true })
       expect(notices).toEqual([
         'the foreign keys of Loan Items are not enforced, and their actions do not run',
-        expect.stringContaining('sql.view() need the SDK of 0.3.0'),
       ])
       await world.write("INSERT INTO [Loan Items] (Card, Item) VALUES ('lost', 1)")
       expect(await world.rows('SELECT Card FROM [Loan Items]')).toEqual([['lost']])

@@ -1,27 +1,21 @@
-import { invalid, type SqlToken, splitTokens, tokenizeSql } from '@cassiopeia/protocol'
+import { invalid } from '@cassiopeia/protocol'
 import type { Database } from '../database'
 import { formatKibOrMib, refused } from '../errors'
 import { SQL_BYTES_MAX } from '../options'
-import { nameIn, parseSchema } from './parse-schema'
-import { fillOf, textOfName } from './read-table'
-import type { Column, Schema, Table } from './schema'
+import { parseSchema } from './parse-schema'
+import { fillOf } from './read-table'
+import type { Schema } from './schema'
 
 /**
  * Encodes the schema as the value of the key `sql/.schema`: see docs/internals/formats/sql.md.
  *
- * Format version 1 is the schema's plain text. It is used whenever release 0.2.0 would interpret
- * that text as this release does.
- *
- * Format version 2 must stop the SQL engines of release 0.2.0, which may run in any client. An
- * unparsable text would not stop them: they would keep their last schema, and go on writing with
- * it. So the value is a dummy schema (`GUARD`) that 0.2.0 parses, but whose only table has an
- * unknown collation and cannot be opened. The engine then ends with SQLite's error, which quotes
- * the collation's name, and that name tells the user to upgrade. The real schema follows in an SQL
- * comment.
+ * Format version 1 is the schema's plain text. Format version 2 also has the schema's history, as
+ * JSON in its last line. It is used if there is a history, or if the text looks like version 2.
  */
 
 const VERSION = 2
 const HEAD = /^-- cassio schema, version (\d+)\n/
+/** The second line of version 2. Readers skip it. */
 const GUARD =
   "CREATE TABLE upgrade_needed (id TEXT PRIMARY KEY, CHECK (id <> '' COLLATE " +
   '"the SQL schema needs Cassiopeia 0.3.0 or later: upgrade this program")) STRICT;'
@@ -38,8 +32,10 @@ interface Stored {
 
 /** @throws CassioError CASSIO_INVALID if the encoded schema is too large. */
 export function encodeSchema(schema: Schema): Buffer {
-  if (isVersion1(schema)) return Buffer.from(schema.sql)
-  const json = JSON.stringify(storedOf(schema))
+  const stored = storedOf(schema)
+  const hasHistory = stored.firstDefaults.length + stored.laterChecks.length > 0
+  if (!hasHistory && !HEAD.test(schema.sql)) return Buffer.from(schema.sql)
+  const json = JSON.stringify(stored)
   const bytes = Buffer.from(`-- cassio schema, version ${VERSION}\n${GUARD}\n-- ${json}`)
   if (bytes.length <= STORED_BYTES_MAX) return bytes
   throw invalid(`a schema may have ${formatKibOrMib(STORED_BYTES_MAX)} when it is stored as JSON`)
@@ -71,40 +67,6 @@ export function decodeSchema(bytes: Buffer, scratch: Database): Schema {
     tables.set(table.name, { ...table, columns, hasLaterChecks })
   }
   return { ...schema, tables }
-}
-
-/** Whether release 0.2.0 accepts the schema, and reads all rows as this release does. */
-export function isVersion1(schema: Schema): boolean {
-  const { firstDefaults, laterChecks } = storedOf(schema)
-  return (
-    firstDefaults.length + laterChecks.length === 0 &&
-    !HEAD.test(schema.sql) &&
-    [...schema.tables.values()].every(isPlainTable) &&
-    splitTokens(tokenizeSql(schema.sql), ';', 0).every(isPlainStatement)
-  )
-}
-
-function isPlainStatement(tokens: readonly SqlToken[]): boolean {
-  const [verb, kind] = tokens.map(({ text }) => text)
-  const isLater = ({ text }: SqlToken) => /^(UNIQUE|REFERENCES|AUTOINCREMENT)$/.test(text)
-  const isOwnTable = /^SQLITE_/.test(nameIn(tokens))
-  return verb === 'CREATE' && /^(TABLE|INDEX)$/.test(kind!) && !isOwnTable && !tokens.some(isLater)
-}
-
-function isPlainTable({ name, options, columns, key, keyCollations }: Table): boolean {
-  const isPlain = (column: Column) =>
-    !column.isGenerated &&
-    column.name !== '__proto__' &&
-    textOfName(column.default ?? '') === undefined
-  const isPlainKey = ({ type, definition }: Column) =>
-    /^(INT|INTEGER|TEXT|BLOB)$/.test(type) && !/\bCOLLATE (?!BINARY)/.test(definition)
-  return (
-    /^[a-z_]\w*$/i.test(name) &&
-    options.includes('STRICT') &&
-    columns.every(isPlain) &&
-    key.every((at) => isPlainKey(columns[at]!)) &&
-    keyCollations.every((collation) => collation === 'BINARY')
-  )
 }
 
 function storedOf({ sql, tables }: Schema): Stored {

@@ -45,7 +45,7 @@ import { retreatOf } from './retreat'
  * The lease needs only clocks that run at about the same rate.
  */
 
-/** Few writes outlast this lease. Never shorten it: earlier releases rely on its length. */
+/** Few writes outlast this lease. Never shorten it: the previous release relies on its length. */
 export const SCHEMA_LEASE_MS = 7_000
 /** The note's key. Permissions for the schema's key cover it, and views ignore it. */
 export const NOTE_KEY = Buffer.from(`${SCHEMA_KEY}.checking`)

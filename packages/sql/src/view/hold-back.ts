@@ -63,7 +63,7 @@ const HELD_BYTES = 200
  *
  * A *local* view follows a datacenter outside the home, which gets only the last of a busy key's
  * versions, and no locks. Its barrier is merely a pause, so it cannot keep rule 5. A skip holds
- * back only the write that reveals it. The same goes for a mirror that must scan to become current.
+ * back only the write that reveals it.
  *
  * Rejected: marks that list the write's keys. The list of a skipped version would be lost with it.
  */
@@ -83,7 +83,7 @@ export class HoldBack {
   private stamps = new Map<string, StampText>()
 
   /** @param freezes Whether rule 5 applies. */
-  constructor(private readonly freezes: () => boolean) {}
+  constructor(private readonly freezes: boolean) {}
 
   get isFrozen(): boolean {
     return this.releasedCount < this.cutCount
@@ -133,7 +133,7 @@ export class HoldBack {
   }
 
   onSkip(): void {
-    if (!this.freezes()) return
+    if (!this.freezes) return
     this.skips += 1
     this.cutCount = Number.POSITIVE_INFINITY
   }

@@ -104,7 +104,7 @@ export class View implements MirrorSink {
     const { store, ports, oversized } = owner
     this.db = owner.openDatabase()
     this.tables = new Tables(this.db)
-    this.holdBack = new HoldBack(() => store.isLocal !== true && this.driver.isDated)
+    this.holdBack = new HoldBack(store.isLocal !== true)
     this.barriers = new Barriers(this.holdBack, owner, {
       currentMs: () => this.mirrorState.currentMs,
       catchUp: () => this.catchUp(),

@@ -5,7 +5,7 @@ import { HoldBack } from '../../src/view/hold-back'
  * @returns the names that each step releases.
  */
 function released(steps: string): string[] {
-  const holdBack = new HoldBack(() => true)
+  const holdBack = new HoldBack(true)
   let count = 0
   return steps.split(' ').flatMap((step) => {
     const [name, write] = step.split(':') as [string, string?]

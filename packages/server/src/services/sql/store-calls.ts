@@ -30,7 +30,6 @@ export class StoreCalls {
     if (call.do === 'end') return this.end(call.cursor)
     if (call.do === 'hurry') return this.watches.get(call.cursor)?.watch.hurry?.()
     if (call.do === 'get') return this.source(call.key).reads!.get(call.key, NEVER_ABORTED)
-    if (call.do === 'require') return this.node.features.require(call.level, call.feature)
     if (call.do === 'read') return this.read(call.key, call.timeoutMs)
     if (call.do === 'await-locks') return this.awaitLocks(call.params)
     return call.do === 'scan'

@@ -76,8 +76,6 @@ export type StoreCall =
   /** Reads a key atomically, with the stamp that a commit checks. */
   | { readonly do: 'read'; readonly key: Buffer; readonly timeoutMs: number }
   | { readonly do: 'await-locks'; readonly params: ScanParams }
-  /** Fails unless the cluster has this feature level. */
-  | { readonly do: 'require'; readonly level: number; readonly feature: string }
   | {
       readonly do: 'commit'
       /** The id of the request that writes. */

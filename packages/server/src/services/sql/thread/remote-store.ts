@@ -58,10 +58,6 @@ export class RemoteStore implements SqlStore {
     return this.call({ do: 'commit', request, params, timeoutMs })
   }
 
-  requireLevel(level: number, feature: string): Promise<void> {
-    return this.call({ do: 'require', level, feature })
-  }
-
   settle(message: Extract<ToView, { readonly type: 'result' | 'fault' }>): void {
     const waiting = this.waiting.get(message.id)
     this.waiting.delete(message.id)
