@@ -25,8 +25,6 @@ export const FILES_PREFIX: Buffer = keyOf('f')
 export const UPLOADS_PREFIX: Buffer = keyOf('u')
 /** The prefix of the records that track which files have a copy in an S3 bucket. */
 export const COPIES_PREFIX: Buffer = COPY_KEY_PREFIX
-/** A marker key. Nodes up to release 0.4.0 look for abandoned uploads only while it exists. */
-export const HAS_UPLOADS_KEY: Buffer = keyOf('m')
 
 /** The range of all chunks. */
 export const CHUNK_KEYS = Object.freeze({ lower: keyOf('c'), upper: keyOf('d') })

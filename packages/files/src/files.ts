@@ -9,7 +9,6 @@ import {
   FILES_PREFIX,
   type FileName,
   fileKey,
-  HAS_UPLOADS_KEY,
   ID_BYTES,
   UPLOADS_PREFIX,
   uploadKey,
@@ -178,9 +177,6 @@ export class Files {
     const file = await this.find(name)
     if (file === undefined) return undefined
     try {
-      // If the deletion of the chunks is interrupted, `sweep` must finish it. Nodes of old releases
-      // sweep only after `announceUploads` was called.
-      if (file.record.upload.length > 0) await this.uploads.announceUploads()
       return await this.removeReference(file)
     } catch (error) {
       // Deleting must work on a full disk, as it frees space.
@@ -262,15 +258,12 @@ export class Files {
 
   /**
    * Removes uploads that made no progress for a day, and commits uploads that have all their bytes.
-   * Any node may do this at any time. `HAS_UPLOADS_KEY` announces that there is something to sweep.
-   * The sweep runs even without that key, because SDKs up to 0.3.0 do not write it when they delete
-   * a file.
+   * Any node may do this at any time.
    *
    * @throws the first failure, after all uploads were handled.
    */
   async sweep(): Promise<SweepResult> {
     const { store } = this
-    const announced = await store.read(HAS_UPLOADS_KEY, 'most')
     const nowMs = store.wallMs()
     const failures: unknown[] = []
     let kept = 0
@@ -285,8 +278,6 @@ export class Files {
       }
     }
     if (failures.length > 0) throw failures[0]
-    const isOld = announced?.length === 6 && nowMs - announced.readUIntBE(0, 6) > DAY_MS
-    if (kept + removed === 0 && isOld) await removeIf(store, HAS_UPLOADS_KEY, announced)
     return { kept, removed }
   }
 

@@ -31,7 +31,7 @@ export interface FileRecord {
   readonly storedAtMs: number
   /**
    * Whether the content is in an S3 bucket, so that readers should prefetch more. Only a hint, as
-   * older SDKs drop this field. The `CopyRecord` says where the content really is.
+   * old records may lack it. The `CopyRecord` says where the content really is.
    */
   readonly inBucket?: boolean
 }

@@ -1,6 +1,6 @@
 import { asUnknown, CassioError } from '@cassiopeia/protocol'
 import { Fence } from './fence'
-import { chunkKey, HAS_UPLOADS_KEY, listKey, tailKey, uploadKey } from './file-keys'
+import { chunkKey, listKey, tailKey, uploadKey } from './file-keys'
 import type { FileStore, RecordChange } from './file-store'
 import { DIRECT_MAX, hashesPerList } from './layout'
 import { decodeUpload, encodeUpload, type UploadRecord } from './records'
@@ -10,8 +10,6 @@ import { WritePipeline } from './write-pipeline'
 const NOTHING = Buffer.alloc(0)
 const CONCURRENT_REMOVALS = 16
 export const DAY_MS = 86_400_000
-/** How often to rewrite `HAS_UPLOADS_KEY`, a marker that makes old nodes clean up uploads. */
-const ANNOUNCE_EVERY_MS = 3_600_000
 
 /**
  * Each writer of an upload has this many keys for the *tail*: the bytes after the last full chunk.
@@ -39,8 +37,6 @@ export interface UploadTerms {
  * deleted only after the chunks were deleted. So chunks that belong to no file can always be found.
  */
 export class Uploads {
-  private announcedMs = Number.NEGATIVE_INFINITY
-
   constructor(private readonly store: FileStore) {}
 
   /** @throws CassioError CASSIO_REFUSED when an upload with this id exists. */
@@ -51,7 +47,6 @@ export class Uploads {
     chunkBytes: number,
     reserved: number,
   ): Promise<void> {
-    await this.announceUploads()
     const record: UploadRecord = {
       activeMs: this.store.wallMs(),
       chunkBytes,
@@ -249,19 +244,6 @@ export class Uploads {
       )
     }
     await removals.settled()
-  }
-
-  /**
-   * Writes `HAS_UPLOADS_KEY`, without which nodes up to 0.4.0 do not sweep uploads. One write an
-   * hour is enough, because a sweep deletes the key only if it is a day old and no uploads exist.
-   */
-  async announceUploads(): Promise<void> {
-    const nowMs = this.store.wallMs()
-    if (nowMs - this.announcedMs < ANNOUNCE_EVERY_MS) return
-    const value = Buffer.alloc(6)
-    value.writeUIntBE(Math.floor(nowMs), 0, 6)
-    await withRetries(this.store, () => this.store.write(HAS_UPLOADS_KEY, value))
-    this.announcedMs = nowMs
   }
 }
 

@@ -112,7 +112,7 @@ describe('files', () => {
     expect(await files.remove(name)).toBe(0)
     expect(await files.remove(name)).toBeUndefined()
     expect(await files.find(name)).toBeUndefined()
-    expect(kinds(store)).toBe('mu')
+    expect(kinds(store)).toBe('u')
   })
 
   test("files: another upload has replaced an upload's chunks: the file is found, and counts once", async () => {
@@ -226,7 +226,7 @@ describe('files', () => {
       const file = await second.finish()
       expect((await readAll(files, file)).equals(bytes)).toBe(true)
       await files.remove({ hash: 'sha256', digest: file.sha256 })
-      expect(kinds(store)).toBe('m')
+      expect(kinds(store)).toBe('')
     },
   )
 
@@ -297,7 +297,7 @@ describe('files', () => {
       throw new CassioError('CASSIO_DISK_FULL', 'write refused: the disk is full')
     }
     expect(await codeOf(writer.finish())).toBe('CASSIO_DISK_FULL')
-    expect(kinds(store)).toBe('cmu')
+    expect(kinds(store)).toBe('cu')
   })
 
   test('files: abandoned uploads: removed after an idle day, and no key is left', async () => {
@@ -317,10 +317,7 @@ describe('files', () => {
     const again = (await files.resume(other.id, 'end')) as FileWriter
     expect((await again.finish()).record.size).toBe(100_001)
     await files.remove(readFileName(hashOf(content(100_001))))
-    expect(kinds(store)).toBe('m')
-    store.nowMs += DAY_MS + 1
-    expect(await files.sweep()).toEqual({ kept: 0, removed: 0 })
-    expect(store.values.size).toBe(0)
+    expect(kinds(store)).toBe('')
   })
 
   test('files: an upload is complete, but its finisher has died: it becomes a file', async () => {
@@ -351,11 +348,11 @@ describe('files', () => {
       if (what === 'remove') throw new CassioError('CASSIO_CLOSED', 'the node stops')
     }
     expect(await files.remove({ hash: 'sha256', digest: file.sha256 })).toBe(0)
-    expect(kinds(store)).toBe('cmu')
+    expect(kinds(store)).toBe('cu')
     store.onCall = () => {}
     store.nowMs += 600_001
     expect(await files.sweep()).toEqual({ kept: 0, removed: 1 })
-    expect(kinds(store)).toBe('m')
+    expect(kinds(store)).toBe('')
   })
 
   test('files: the disks are full: fails immediately; uploads and files can still be removed', async () => {

@@ -3,10 +3,7 @@ import { uploadKey } from '../src/file-keys'
 import { DAY_MS } from '../src/uploads'
 import { MemoryStore } from './memory-store'
 
-test.each([
-  ['this SDK', true],
-  ['an SDK up to 0.3.0, which does not announce it', false],
-])('files: a delete by %s is cut off: a sweep removes the chunks', async (_, announces) => {
+test('files: a delete is cut off: a sweep removes the chunks', async () => {
   const store = new MemoryStore()
   const files = new Files(store)
   const sweepNextDay = () => {
@@ -16,11 +13,10 @@ test.each([
   const writer = files.writer()
   await writer.write(Buffer.alloc(10_000, 1))
   const { sha256, record } = await writer.finish()
-  // The upload's record expires, and the next sweep deletes the key that announces uploads.
+  // The upload's record expires.
   await store.remove(uploadKey(record.upload))
   await sweepNextDay()
 
-  if (!announces) files.uploads.announceUploads = async () => {}
   store.onCall = (what) => {
     if (what === 'remove') throw new Error('cut off')
   }

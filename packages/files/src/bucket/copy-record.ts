@@ -6,9 +6,8 @@ import { damaged, type FileRecord, fieldsOf, VERSION } from '../records'
 /**
  * The record of a "copy": the content of one file, stored as objects in an S3 bucket. No I/O here.
  *
- * The copy's record is separate from the file's record for two reasons. Older SDKs drop unknown
- * fields when they rewrite a file's record. And a node that finds a chunk missing knows only the id
- * of the upload that wrote the chunk, so the copy's record must be keyed by that id.
+ * The copy's record is separate from the file's record. A node that finds a chunk missing knows
+ * only the id of the upload that wrote the chunk, so the copy's record must be keyed by that id.
  *
  * @see docs/internals/formats/files.md
  */
