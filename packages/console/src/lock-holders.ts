@@ -15,8 +15,7 @@ export function describeLock(line: LockLine): string {
 }
 
 /**
- * Divides a lock's queue. `entries` is absent if the API could only send the lock as raw bytes. A
- * semaphore looks like a shared lock if all its callers use SDK 0.4.0 or older.
+ * Divides a lock's queue. `entries` is absent if the API could only send the lock as raw bytes.
  */
 export function holdersOf({ entries = [], round }: Partial<LockLine>): LockHolders {
   const split = (mode: string | undefined, count: number): LockHolders => {

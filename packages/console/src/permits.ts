@@ -13,18 +13,9 @@ export interface Permits {
   readonly abilities: readonly Ability[]
 }
 
-/**
- * Returns a session's permits. The defaults are for a node of an earlier release, which sends only
- * `rights`. Behind a load balancer, such a node may answer the requests of a newer page.
- */
+/** Returns a session's permits, which are empty without a login. */
 export function permitsOf(session: Session | undefined): Permits {
-  if (session === undefined) return { read: [], write: [], abilities: [] }
-  const mayWrite = session.rights === 'write'
-  const {
-    read = [''],
-    write = mayWrite ? [''] : [],
-    abilities = ['metrics', 'read-files', ...(mayWrite ? ['write-files' as const] : [])],
-  } = session
+  const { read = [], write = [], abilities = [] } = session ?? {}
   return { read, write, abilities }
 }
 

@@ -13,10 +13,10 @@ describe('console: access', () => {
     expect([covers(['ab'], 'a'), covers([], 'a'), covers([''], 'a')]).toEqual([false, false, true])
   })
 
-  test('console: the session of an earlier node: its rights cover all keys and files', () => {
-    const reader = permitsOf({ rights: 'read', hasSecret: true })
-    expect(reader).toEqual({ read: [''], write: [], abilities: ['metrics', 'read-files'] })
-    const writer = permitsOf({ rights: 'write', hasSecret: true })
+  test('console: a session that may change neither keys nor files: is read-only', () => {
+    const session = { rights: 'read', hasSecret: true, read: [''], abilities: ['metrics'] } as const
+    const reader = permitsOf(session)
+    const writer = permitsOf({ ...session, rights: 'write', write: ['a'] })
     expect([isReadOnly(reader), isReadOnly(writer)]).toEqual([true, false])
   })
 

@@ -1,4 +1,5 @@
-import { type MemberTraffic, momentOf, ratesOf, type Traffic } from '../src/charts/traffic'
+import type { MemberTraffic } from '@cassiopeia/protocol'
+import { momentOf, ratesOf, type Traffic } from '../src/charts/traffic'
 
 const NONE = {
   ...{ uptimeMs: null, requests: null, reads: null, writes: null, failures: null },

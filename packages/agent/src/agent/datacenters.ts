@@ -153,7 +153,7 @@ export class Datacenters {
         ports.logger.warn('another datacenter cannot be read', { datacenter: name, reason }),
     })
     const readOnly = { host, ttlMs: undefined, writable: [], hasFailed: () => false }
-    const locks = new Locks(client, copies, ports, { ...readOnly, hidesHolders: () => false })
+    const locks = new Locks(client, copies, ports, readOnly)
     const reading = { copies, locks, ports, datacenter: name, host }
     const routes = {
       ...catalogRoutes(reading),

@@ -42,7 +42,6 @@ export class LockStore {
   constructor(
     private readonly client: Pick<CassioClient, 'transaction' | 'get' | 'getEntry'>,
     private readonly ports: LockPorts,
-    private readonly hidesHolders: () => boolean,
   ) {}
 
   /**
@@ -106,12 +105,10 @@ export class LockStore {
     const body = async (t: Transaction): Promise<boolean | 'again'> => {
       tried = undefined
       const [, stored] = await Promise.all([t.get(key), t.get(recordKey(key))])
-      // The client has a map by now.
-      const hidesHolders = this.hidesHolders()
       const [entry, hidden] = await Promise.all([
         // The commit validates `t.get(key)`, which also proves that this entry is current.
         this.entryOf(key),
-        hidesHolders ? t.get(holderKey(key)).then(parseHiddenHolder) : undefined,
+        t.get(holderKey(key)).then(parseHiddenHolder),
       ])
       const [stamp, record] = [entry?.stamp, parseKeyRecord(stored)]
       if (record?.change === changeId) return true
@@ -138,7 +135,7 @@ export class LockStore {
       if (effect === undefined) return false
       const by = effect.isReap ? `${changeId}-reap` : changeId
       await apply(t, key, { entry, record }, effect, value, by)
-      if (hidesHolders) hideHolder(t, key, hidden, effect)
+      hideHolder(t, key, hidden, effect)
       if (effect.isReap) return wanted.do === 'reap' || 'again'
       if (isOwnDelay) t.del(delayKey(key))
       tried = { stamp }

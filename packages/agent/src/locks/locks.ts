@@ -9,8 +9,6 @@ import { Sessions, type SessionsOptions } from './sessions'
 export interface LocksOptions extends Omit<SessionsOptions, 'onEnd'> {
   /** The prefixes of the keys that programs on this host may change. */
   readonly writable: readonly string[]
-  /** Whether the cluster has `FeatureLevel.lockHolders`. */
-  readonly hidesHolders: () => boolean
 }
 
 /**
@@ -32,7 +30,7 @@ export class Locks {
     ports: LockPorts,
     private readonly options: LocksOptions,
   ) {
-    this.store = new LockStore(client, ports, options.hidesHolders)
+    this.store = new LockStore(client, ports)
     this.reaper = new Reaper(copies, this.store, ports, (key) => this.isWritable(key))
     const onEnd = (id: string) => this.reaper.onEnd(id)
     this.sessions = new Sessions(client, ports, { ...options, onEnd })

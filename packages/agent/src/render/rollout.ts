@@ -25,7 +25,7 @@ import { findVerdict, type Verdict } from './verdict'
  * would reach all hosts together.
  */
 
-/** Data staler than this changes no file. With older nodes, a mirror can be 30 s stale. */
+/** Data staler than this changes no file. */
 export const STALE_MS_MAX = 60_000
 /** How long a list must stay below half of its former size before that is believed. */
 const SHRINK_DELAY_MS = 300_000

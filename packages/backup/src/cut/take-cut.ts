@@ -45,8 +45,7 @@ export type CutPorts = Pick<Ports, 'timers' | 'random'>
  * most 100 ms, unless a node is stalled for longer. The caller must close the cut.
  *
  * @throws CassioError CASSIO_UNAVAILABLE if no attempt had a quorum of each partition's replicas;
- * CASSIO_FORBIDDEN without the grant `backup`; CASSIO_REFUSED below feature level 4;
- * CASSIO_NO_KEYSPACE; CASSIO_ABORTED.
+ * CASSIO_FORBIDDEN without the grant `backup`; CASSIO_NO_KEYSPACE; CASSIO_ABORTED.
  */
 export async function takeCut(
   client: CassioClient,
@@ -63,9 +62,7 @@ export async function takeCut(
       try {
         return new PinnedCut(await calls.call('cut', params, CUT_TIMEOUT_MS), calls, options)
       } catch (error) {
-        const { code, message } = error as CassioError
-        if (code === 'CASSIO_INVALID' && message.startsWith('there is no method'))
-          throw nodeTooOld()
+        const { code } = error as CassioError
         if (!mayPass(code) || attempt === CUT_ATTEMPTS_MAX) throw error
       }
       await calls.pause(attempt - 1)
@@ -290,9 +287,4 @@ function groupsIn(answer: CutAnswer): (partition: number) => readonly ReadGroup[
 
 function aborted(): CassioError {
   return new CassioError('CASSIO_ABORTED', 'the cut was closed or aborted')
-}
-
-function nodeTooOld(): CassioError {
-  const advice = 'Run this version on all members.'
-  return new CassioError('CASSIO_REFUSED', 'a node is too old for backups', { advice })
 }

@@ -97,10 +97,7 @@ function isLineage(value: unknown): boolean {
   return isTable(nodes, [isText, isText]) && Array.isArray(members) && members.every(isText)
 }
 
-/**
- * 0.4.0 ignores `cqlSchemas`: it would restore all else, and report success. 0.5.0 would report
- * roles as damage.
- */
+/** The lowest version of the format that can hold the manifest. */
 export function versionOf({ cqlSchemas, access }: Manifest): ObjectVersion {
   const users = access && parseStoredAccess(unpack(access))?.users
   if (users?.some(needsRoles)) return ObjectVersion.withRoles

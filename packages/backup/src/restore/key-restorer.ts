@@ -113,7 +113,6 @@ export class KeyRestorer {
         ? (stamp) => client.set(saved.key, value, { ...options, ...stamp })
         : undefined,
       atomic: (when) => this.setAtomically(saved, value, when),
-      unguarded: () => this.set(saved, value, options),
     })
   }
 
@@ -207,7 +206,6 @@ export class KeyRestorer {
       early: undefined,
       atomic: async (when) =>
         guard.run(key, { do: 'fence', fence: await fences.tokenOf(saved), when }),
-      unguarded: () => fences.raise(key, saved, this.target.request),
     })
   }
 

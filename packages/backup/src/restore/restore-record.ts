@@ -36,7 +36,7 @@ export function formatPosition(position: Position): string {
   const rest: unknown[] = [after, keyspaces?.ids ?? null, keyspaces?.created ?? null, gaps || null]
   if (tables !== undefined) rest.push([tables.ids, tables.partition])
   while (rest.at(-1) === null) rest.pop()
-  // Version 0.4.0 does not accept null for the list `keyspaces.created`, so write [].
+  // `parsePosition` does not accept null for the list `keyspaces.created`, so write [].
   if (rest.length > 2) rest[2] ??= []
   return JSON.stringify([restoreId, isBlind, fileBytes, ...rest])
 }

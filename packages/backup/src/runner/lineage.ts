@@ -48,8 +48,8 @@ export interface PointFacts {
 
 /**
  * Whether a point that is not noted is nevertheless the cluster's own. Pure. A manifest has no
- * `lineage` if its point could not be noted: the runner was version 0.4.0, the cluster's feature
- * level was too low, or the cluster's disks were full.
+ * `lineage` if its point could not be noted: the cluster's disks were full, or the backup is
+ * older than the feature.
  */
 export function isInOwnPast({ manifest, followsUnknown, isReported }: PointFacts): boolean {
   return manifest === undefined ? isReported : manifest.lineage === undefined && !followsUnknown
@@ -87,8 +87,8 @@ export class LineFinder {
       const latest = await repository.latestPoints(name)
       if (latest.length > 0) used.unshift({ name, latest })
     }
-    // Prefer a line that ends with a noted point. A runner of version 0.4.0 notes nothing, and
-    // writes to line 1 even after its cluster has moved to another line.
+    // Prefer a line that ends with a noted point. Old backups are not noted, and may have
+    // been written to line 1 after their cluster had moved to another line.
     for (const line of used) {
       const last = line.latest.at(-1)!
       if (await cluster.hasNoted(last)) return { ...line, lastNoted: last }

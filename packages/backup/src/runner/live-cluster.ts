@@ -25,7 +25,7 @@ export interface LiveCluster {
   reportedAtMs(address: string): Promise<number | undefined>
   /** Whether the point is in the cluster's history of its own backups: see `lineage.ts`. */
   hasNoted(point: PointName): Promise<boolean>
-  /** Adds a point to the history. @returns false if disks are full or the feature level too low. */
+  /** Adds a point to the history. @returns false if the disks are full. */
   note(point: PointName): Promise<boolean>
   /** Lets an old chain expire from the history, once a newer chain is in it. Never rejects. */
   letExpire(chain: string): Promise<void>

@@ -36,7 +36,7 @@ export async function reportBackup(
 
 /**
  * Reports that a backup was test-restored, and that this took `ms`.
- * @throws CassioError CASSIO_REFUSED for an unknown address, or if the feature level is too low.
+ * @throws CassioError CASSIO_REFUSED for an unknown address.
  */
 export async function reportTest(client: CassioClient, to: string, ms: number): Promise<void> {
   const report: BackupReport = { action: 'tested', to, restoreMs: Math.max(1, Math.round(ms)) }

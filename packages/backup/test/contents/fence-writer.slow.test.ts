@@ -94,18 +94,6 @@ describe('fences', () => {
       expect(await stampMs()).toBeLessThan(nowMs + DAY_MS + 60_000)
     }))
 
-  test('fences: with a stamp, below feature level 4: refused before the value is written', () =>
-    withCluster({ nodes: 1, seed: 'level', node: { featureLevelMax: 3 } }, async (cluster) => {
-      const client = await connectClient(cluster)
-      const fences = writerOf(cluster, client)
-      const saved = { fence: 5n, stamp: '1' }
-      const timestamp = (await cluster.run(client.set('clock', ''))).stamp
-      const error = await failure(cluster.run(fences.set('key', 1, saved, { timestamp })))
-      expect(error.advice).toMatch(/--skip-fences/)
-      expect(await cluster.run(client.has('key'))).toBe(false)
-      expect((await cluster.run(fences.set('key', 1, saved))).applied).toBe(true)
-    }))
-
   test('fences: a number of the user: the stamps stay where they are', () =>
     withCluster({ nodes: 1, seed: 'own numbers' }, async (cluster) => {
       const client = await connectClient(cluster)

@@ -1,5 +1,11 @@
 import { CassioClient } from '@cassiopeia/client'
-import { cellKey, FILE_KEY_PREFIX, PIN_IDLE_MS, unpackCells } from '@cassiopeia/protocol'
+import {
+  cellKey,
+  FEATURE_LEVEL_MAX,
+  FILE_KEY_PREFIX,
+  PIN_IDLE_MS,
+  unpackCells,
+} from '@cassiopeia/protocol'
 import { deepTest } from '../../../../test/tiers'
 import { type CellPage, type CellsOptions, takeCut } from '../../src'
 import { filled, REPOSITORY, startCutCluster, textsOf } from './cut-cluster'
@@ -15,7 +21,11 @@ describe('a cut', () => {
     await fill(300, 'new')
     await cluster.advance(PIN_IDLE_MS + 5_000)
     expect(await read(taken)).toEqual({ ...filled(200), 'k/0': null })
-    expect(taken).toMatchObject({ isIncrement: false, partitionBits: 10, featureLevel: 9 })
+    expect(taken).toMatchObject({
+      isIncrement: false,
+      partitionBits: 10,
+      featureLevel: FEATURE_LEVEL_MAX,
+    })
     expect(taken.heldMs).toBeLessThan(100)
     await cluster.run(taken.close())
     await expect(read(taken)).rejects.toMatchObject({ code: 'CASSIO_ABORTED' })
@@ -135,17 +145,6 @@ describe('a cut', () => {
     expect(await cluster.run(textsOf(taken.cells()))).toEqual(filled(1))
     expect(await cluster.run(runner.get('k/0'))).toBe('old')
     await expect(cluster.run(runner.del('k/0'))).rejects.toMatchObject(forbidden)
-    await cluster.close()
-  })
-
-  test('below feature level 4: cuts and their grant are refused, and name the node', async () => {
-    const node = { replicationFactor: 1, secret: SECRET, featureLevelMax: 3 }
-    const { cluster, client, cut } = await startCutCluster(1, node)
-    const refused = { code: 'CASSIO_REFUSED', message: expect.stringContaining('level-max') }
-    await expect(cut()).rejects.toMatchObject(refused)
-    await cluster.run(client.access.addUser('runner'))
-    const grant = client.access.grant('runner', { kind: 'backup' })
-    await expect(cluster.run(grant)).rejects.toMatchObject(refused)
     await cluster.close()
   })
 })

@@ -1,6 +1,5 @@
 import type { Lease } from '@cassiopeia/client'
 import { storedList } from '@cassiopeia/collections'
-import { FeatureLevel } from '@cassiopeia/protocol'
 import { deepTest } from '../../../../test/tiers'
 import { SavedCollection } from '../../src/contents/saved-collection'
 import { StagedWrite } from '../../src/copy/collection-pages'
@@ -66,36 +65,33 @@ test('restore: values that have inherited the fence of a lease: do not become it
   })
 })
 
-test.each([FeatureLevel.leaseOwners - 1, FeatureLevel.leaseOwners])(
-  'restore: level %d, leases hold keys that the point has: they stay, and end with the lease',
-  async (featureLevelMax) => {
-    await using site = await Site.start(3, { node: { featureLevelMax } })
-    const { client } = site
-    const keys = ['fenced', 'plain', 'same']
-    const lease = await site.run(client.lease('worker'))
-    await site.run(async () => {
-      await client.setMany(['plain', 'free'].map((key) => [key, 'saved']))
-      await client.set('fenced', 'saved', { fence: lease.fence + 2n })
-      await client.set('same', 'live', { fence: lease.fence + 2n })
-    })
-    await site.backUp()
-    await site.run(async () => {
-      await client.deleteAll()
-      await lease.setMany(keys.map((key) => [key, 'live']))
-    })
-    await site.cluster.advance(6_000)
-    expect((await site.restore({ isDryRun: true })).changes.leftOut.held).toBe(3)
-    const { changes } = await site.restore()
-    expect(changes).toMatchObject({ keys: { added: 1, changed: 0 }, leftOut: { held: 3 } })
-    // With data in the cluster, keys are compared first.
-    expect((await site.restore()).changes.leftOut.held).toBe(2)
-    await site.run(async () => {
-      expect(await client.getMany([...keys, 'free'])).toEqual(['live', 'live', 'live', 'saved'])
-      await lease.release()
-    })
-    expect(Object.keys(await site.contents())).toEqual(['free'])
-  },
-)
+test('restore: leases hold keys that the point has: they stay, and end with the lease', async () => {
+  await using site = await Site.start(3, {})
+  const { client } = site
+  const keys = ['fenced', 'plain', 'same']
+  const lease = await site.run(client.lease('worker'))
+  await site.run(async () => {
+    await client.setMany(['plain', 'free'].map((key) => [key, 'saved']))
+    await client.set('fenced', 'saved', { fence: lease.fence + 2n })
+    await client.set('same', 'live', { fence: lease.fence + 2n })
+  })
+  await site.backUp()
+  await site.run(async () => {
+    await client.deleteAll()
+    await lease.setMany(keys.map((key) => [key, 'live']))
+  })
+  await site.cluster.advance(6_000)
+  expect((await site.restore({ isDryRun: true })).changes.leftOut.held).toBe(3)
+  const { changes } = await site.restore()
+  expect(changes).toMatchObject({ keys: { added: 1, changed: 0 }, leftOut: { held: 3 } })
+  // With data in the cluster, keys are compared first.
+  expect((await site.restore()).changes.leftOut.held).toBe(2)
+  await site.run(async () => {
+    expect(await client.getMany([...keys, 'free'])).toEqual(['live', 'live', 'live', 'saved'])
+    await lease.release()
+  })
+  expect(Object.keys(await site.contents())).toEqual(['free'])
+})
 
 test('restore: a client has taken a listed key from its lease: it counts as data', async () => {
   await using site = await Site.start(4, {})
@@ -116,14 +112,10 @@ test('restore: a client has taken a listed key from its lease: it counts as data
   expect(await site.run(client.getMany(['saved', 'later', 'unlisted']))).toEqual([1, undefined, 1])
 })
 
-deepTest.each([
-  ['root', FeatureLevel.leaseOwners],
-  ['root', FeatureLevel.leaseOwners - 1],
-  ['ryan', FeatureLevel.leaseOwners],
-])(
-  'restore: by %s at level %d, a lease takes keys just then: they stay',
-  async (user, featureLevelMax) => {
-    await using site = await Site.start(5, { nodes: 3, node: { secret: SECRET, featureLevelMax } })
+deepTest.each(['root', 'ryan'])(
+  'restore: by %s, a lease takes keys just then: they stay',
+  async (user) => {
+    await using site = await Site.start(5, { nodes: 3, node: { secret: SECRET } })
     const { client } = site
     const login =
       user === 'root'

@@ -64,7 +64,7 @@ export class ModelCluster implements LiveCluster {
   fullBecause: string | undefined
   failure: CassioError | undefined
   afterCut: (() => void) | undefined
-  /** False is a cluster below the feature level, or a runner of 0.4.0. */
+  /** False is a cluster with full disks, or a backup made by 0.4.0. */
   keepsHistory = true
   /** The keyspaces of the next cuts, which have no cells. */
   keyspaces: Keyspace[] = []

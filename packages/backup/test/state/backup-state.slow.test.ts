@@ -78,9 +78,5 @@ describe('the state of backups', () => {
       await cluster.run(reportBackup(root, report))
       await cluster.run(root.members({ action: 'change', change, epoch }))
     })
-    await withCluster({ nodes: 1, node: { featureLevelMax: 3 } }, async (cluster) => {
-      const reported = reportBackup(await connectClient(cluster), { to: TO, everyMs: 1_000 })
-      expect((await failure(cluster.run(reported))).message).toMatch(/feature level 4 is needed/)
-    })
   })
 })

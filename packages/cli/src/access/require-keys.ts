@@ -1,4 +1,4 @@
-import { CassioError, keyspaceByName, Permissions, type Whoami } from '@cassiopeia/protocol'
+import { CassioError, keyspaceByName, Permissions } from '@cassiopeia/protocol'
 import { renderGrant } from '../output/access'
 import { renderValue } from '../output/value'
 import type { TextOrBytes } from '../shell/parse'
@@ -20,8 +20,9 @@ export async function requireKeys(
   given: TextOrBytes,
   what = call.input.verb.name,
 ): Promise<Permissions> {
-  const whoami = await askWhoami(call)
-  if (whoami === undefined || whoami.isRoot) return Permissions.ROOT
+  const { consistency: _, ...options } = call.request
+  const whoami = await (await call.connect()).access.whoami(options)
+  if (whoami.isRoot) return Permissions.ROOT
   const { keyspace } = call
   const id = keyspace && keyspaceByName(call.client.clusterMap(), keyspace)!.id
   const permissions = id ? Permissions.of(whoami).inKeyspace(id) : Permissions.of(whoami)
@@ -36,15 +37,4 @@ export async function requireKeys(
     'Choose a prefix that `cassio whoami` lists, or let an administrator type: ' +
     `cassio grant ${whoami.user} ${renderGrant({ kind, prefix, ...(keyspace && { keyspace }) })}`
   throw new CassioError('CASSIO_FORBIDDEN', message, { advice })
-}
-
-/** @returns undefined if the node is too old to have users. */
-async function askWhoami({ connect, request }: VerbCall): Promise<Whoami | undefined> {
-  const { consistency: _, ...options } = request
-  try {
-    return await (await connect()).access.whoami(options)
-  } catch (error) {
-    if ((error as CassioError).code === 'CASSIO_INVALID') return undefined
-    throw error
-  }
 }

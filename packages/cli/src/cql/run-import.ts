@@ -58,8 +58,7 @@ export async function runCassandraImport(call: VerbCall, url: string): Promise<V
     sessions.push(await openSource(call, address, ports))
     sessions.push(await openSession(call, ports))
     const [source, target] = sessions as [CqlSession, CqlSession]
-    const { featureLevel = 0 } = call.client.clusterMap()
-    const plan = await loadCassandra().planImport(source, target, { ...planOptions, featureLevel })
+    const plan = await loadCassandra().planImport(source, target, planOptions)
     const sides = {
       ports,
       source: { session: source, level: sourceLevel },

@@ -6,8 +6,7 @@ export interface LaneStart {
   readonly type: 'start'
   readonly options: NodeOptions
   readonly logLevel: string
-  /** Absent if the supervisor is of an earlier release, which would misread a heartbeat. */
-  readonly heartbeatMs?: number
+  readonly heartbeatMs: number
 }
 
 /** A lane answers 'offer' and 'socket' with 'ready', unless it has stopped listening. */

@@ -45,7 +45,7 @@ export class LaneProcess {
 
   constructor(
     readonly index: number,
-    start: LaneStart,
+    start: Omit<LaneStart, 'heartbeatMs'>,
     environment: NodeJS.ProcessEnv,
     log: NodeLog,
     private readonly owner: LaneOwner,

@@ -12,7 +12,7 @@ export async function meetSupervisor(): Promise<LaneStart> {
   process.on('disconnect', die)
   if (!process.connected) die()
   const [start] = (await once(process, 'message')) as [LaneStart]
-  if (start.heartbeatMs) setInterval(() => send({ type: 'heartbeat' }), start.heartbeatMs).unref()
+  setInterval(() => send({ type: 'heartbeat' }), start.heartbeatMs).unref()
   return start
 }
 

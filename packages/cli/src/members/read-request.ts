@@ -1,9 +1,4 @@
-import {
-  type ClusterMember,
-  invalid,
-  type MembersRequest,
-  parseFactors,
-} from '@cassiopeia/protocol'
+import { invalid, type MembersRequest, parseFactors } from '@cassiopeia/protocol'
 import { splitList } from '../commands/node-flags'
 import type { VerbInput } from '../verbs/verb'
 
@@ -51,38 +46,6 @@ export function readReplicas(input: VerbInput): MembersRequest {
   } catch (error) {
     throw invalid(`--rf: ${(error as Error).message}`)
   }
-}
-
-/**
- * Replaces each host name in `requested` with the full address of the member on that host, if there
- * is exactly one. Nodes up to 0.5.0 accept only addresses and ids. Pure.
- */
-export function withWholeAddresses(
-  requested: MembersRequest,
-  members: readonly (Pick<ClusterMember, 'address'> & { readonly datacenter?: string })[],
-): MembersRequest {
-  const whole = (name: string) => {
-    // A datacenter may have the same name as a host. With `--rf NAME=N`, the datacenter is meant.
-    if (requested.factors && members.some(({ datacenter }) => datacenter === name)) return name
-    const meant = members.filter(({ address }) => hostOf(address) === name.toLowerCase())
-    return meant.length === 1 ? meant[0]!.address : name
-  }
-  const { add, drain, remove, replace, weights, place } = requested
-  return {
-    ...requested,
-    ...(add && { add: add.map(whole) }),
-    ...(drain && { drain: drain.map(whole) }),
-    ...(remove && { remove: remove.map(whole) }),
-    ...(replace && { replace: replace.map(({ old, by }) => ({ old: whole(old), by: whole(by) })) }),
-    ...(place && { place: place.map((each) => ({ ...each, node: whole(each.node) })) }),
-    ...(weights && {
-      weights: weights.map(({ node, weight }) => ({ node: whole(node), weight })),
-    }),
-  }
-}
-
-function hostOf(address: string): string {
-  return address.slice(0, address.lastIndexOf(':')).toLowerCase()
 }
 
 function listed(name: keyof MembersRequest, values: readonly unknown[]): MembersRequest {

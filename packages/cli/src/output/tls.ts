@@ -77,7 +77,7 @@ export function renderTls(status: NodeStatus, style: Style): string {
 export function describeUnready(status: NodeStatus): string[] {
   return tlsOfMembers(status).flatMap(({ address, mode, tls }) => {
     if (mode === 'unknown') return [`${address} does not answer, so it may have no TLS`]
-    if (tls === undefined) return [`${address} has no TLS: upgrade it, or remove its --tls off`]
+    if (tls === undefined) return [`${address} has no TLS: remove its --tls off`]
     if (Object.values(tls.plain).every((count) => count === 0)) return []
     return [`${address} has plain connections: ${renderPlainWithHosts(tls)}`]
   })

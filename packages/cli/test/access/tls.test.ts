@@ -42,6 +42,6 @@ test('tls require: members without TLS, and silent ones, are not ready', () => {
     return member.id === status.nodeId ? member : { ...member, state: 'suspected' as const }
   })
   const lines = describeUnready({ ...status, members })
-  expect(lines.filter((line) => line.includes('has no TLS: upgrade it'))).toHaveLength(1)
+  expect(lines.filter((line) => line.includes('has no TLS: remove its'))).toHaveLength(1)
   expect(lines.filter((line) => line.includes('does not answer'))).toHaveLength(members.length - 1)
 })

@@ -7,9 +7,8 @@ test('status: indexes: a line for each, and nothing without any', () => {
     { ...index, isBuilt: false, progress: 0.999 },
     { ...index, isBuilt: true, progress: 1, membersMissing: 1 },
   ]
-  expect(renderIndexes({ indexes, featureLevel: 8 }, plainStyle)).toMatch(
+  expect(renderIndexes({ indexes }, plainStyle)).toMatch(
     /by_v +ks\.t +20 ?B +building, 99%\n.*built; no answer from 1 of the members/,
   )
-  expect(renderIndexes({ indexes, featureLevel: 7 }, plainStyle)).toContain('feature level 8')
-  expect(renderIndexes({ featureLevel: 8 }, plainStyle)).toBe('')
+  expect(renderIndexes({}, plainStyle)).toBe('')
 })

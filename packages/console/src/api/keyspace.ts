@@ -1,6 +1,6 @@
 export const DEFAULT_KEYSPACE = 'default'
 
-/** Adds a keyspace to a path. The default is left out: older nodes know no keyspace names. */
+/** Adds a keyspace to a path, unless it is the default keyspace. */
 export function inKeyspace(keyspace: string, path: string): string {
   if (keyspace === DEFAULT_KEYSPACE) return path
   return `${path}${path.includes('?') ? '&' : '?'}keyspace=${encodeURIComponent(keyspace)}`

@@ -1,11 +1,6 @@
 /** Computes rates from two answers of `GET /v1/traffic`. A restart resets a node's counters. */
 
-import type { MemberTraffic as CurrentTraffic, Percentiles } from '@cassiopeia/protocol'
-
-/** A member's traffic counters. Nodes of earlier releases do not report `residentBytes`. */
-export type MemberTraffic = Omit<CurrentTraffic, 'residentBytes'> & {
-  readonly residentBytes?: number | null
-}
+import type { MemberTraffic, Percentiles } from '@cassiopeia/protocol'
 
 export interface Traffic {
   readonly atMs: number

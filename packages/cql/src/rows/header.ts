@@ -30,8 +30,8 @@ export interface PartitionHeader {
    */
   readonly holdUntilMs?: number | undefined
   /**
-   * Whether the change is completed at any age. Below feature level 8, a change is given up if a
-   * proof finds none of its cells, and a SERIAL read may have reported that.
+   * Whether the change is completed at any age. Old headers lack this. Their change is given up
+   * if a proof finds none of its cells, and a SERIAL read may have reported that.
    */
   readonly isLasting?: boolean | undefined
 }

@@ -15,7 +15,6 @@ import type { CqlType } from '../types'
 import { checkTable } from './check-table'
 import { tableOfIndex } from './edit-indexes'
 import { refuseInPartitionKey } from './edit-types'
-import { checkIndexLevel } from './index-options'
 import { KeyspaceDraft, withViews } from './keyspace-draft'
 import { containsType } from './keyspace-types'
 import { decodeSchema, type StoredSchema, type StoredTable, type StoredUserType } from './stored'
@@ -49,7 +48,6 @@ export function editForRestore(
   schema: StoredSchema,
   edit: RestoreEdit,
   keyspace: string,
-  featureLevel?: number,
 ): StoredSchema {
   const draft = new KeyspaceDraft(schema, edit.keyspaceId, keyspace)
   if ('numbers' in edit) {
@@ -67,10 +65,6 @@ export function editForRestore(
   for (const table of source.tables.flatMap(withViews))
     checkPartitionKey(draft, table, source.types)
   for (const table of source.tables) {
-    for (const index of table.indexes) {
-      const column = table.columns.find(({ name }) => name === index.column)
-      if (column) checkIndexLevel(index, draft.types.resolve(column.type), featureLevel)
-    }
     const found = draft.table(table.name)
     if (found && (found.filling ?? found).number > (edit.after ?? Infinity)) {
       throw invalid(`The table ${table.name} was changed while its restore began. Try again.`)

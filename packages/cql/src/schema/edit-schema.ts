@@ -20,8 +20,6 @@ export interface EditContext extends IdContext {
   readonly wallMs: number
   /** The time of the cluster's stamps. Default: `wallMs`. */
   readonly stampTimeMs?: number | undefined
-  /** The cluster's feature level. Default: the highest. */
-  readonly featureLevel?: number | undefined
   warn(message: string): void
 }
 
@@ -124,7 +122,7 @@ function apply(draft: KeyspaceDraft, statement: TableStatement, context: EditCon
       return { change: 'DROPPED', target: 'TYPE', name }
     case 'createIndex':
       if (table === undefined) return missing('Table')
-      createIndex(draft, table, statement, context)
+      createIndex(draft, table, statement)
       return { change: 'UPDATED', target: 'TABLE', name }
     case 'dropIndex': {
       const owner = tableOfIndex(draft, name)

@@ -21,8 +21,8 @@ const ONLY_MEMBER = Object.freeze({
  * without a cluster. A keyspace is created when it is first named, and has one replica. For tests
  * and tools.
  */
-export function schemaFromStatements(statements: readonly string[], featureLevel?: number): Schema {
-  return schemaOf(mapAfter(statements, featureLevel))
+export function schemaFromStatements(statements: readonly string[]): Schema {
+  return schemaOf(mapAfter(statements))
 }
 
 /** Returns the size of the schema that these statements create; see `SCHEMA_BYTES_MAX`. */
@@ -30,7 +30,7 @@ export function schemaBytesOf(statements: readonly string[]): number {
   return mapAfter(statements).cqlSchema!.content.length
 }
 
-function mapAfter(statements: readonly string[], featureLevel?: number): SchemaSource {
+function mapAfter(statements: readonly string[]): SchemaSource {
   const keyspaces: Keyspace[] = []
   const map: SchemaSource = { epoch: 1, members: [ONLY_MEMBER], replicationFactor: 1, keyspaces }
   const ensure = (name: string): number => {
@@ -52,7 +52,7 @@ function mapAfter(statements: readonly string[], featureLevel?: number): SchemaS
       ensure(keyspaceOfStatement(statement, keyspace))
       const tableId = at.toString(16).padStart(32, '0')
       const context = { keyspaceIds: keyspaceIdsOf(map), keyspace, wallMs: 0, tableId, warn() {} }
-      schema = editSchema(schema, statement, { ...context, featureLevel }).schema
+      schema = editSchema(schema, statement, context).schema
     } else {
       throw invalid(
         `This statement needs a cluster: ${'role' in statement ? statement.kind : text}`,

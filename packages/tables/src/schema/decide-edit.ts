@@ -20,7 +20,7 @@ import {
   storedSchemaOf,
 } from '@cassiopeia/cql'
 import { reusedNames } from '@cassiopeia/kv'
-import { CassioError, type ClusterMap, featureLevelOf, type MapChange } from '@cassiopeia/protocol'
+import { CassioError, type ClusterMap, type MapChange } from '@cassiopeia/protocol'
 import { dropsToConfirm } from './columns-added-again'
 import {
   isReportFor,
@@ -130,11 +130,10 @@ export function decideEdit(map: ClusterMap, edit: SchemaEdit, attempt: EditAttem
 
 function applyEdit(draft: MapDraft, edit: SchemaEdit): SchemaChange | undefined {
   const keyspaceIds = keyspaceIdsOf(draft.map)
-  const featureLevel = featureLevelOf(draft.map)
   if ('restore' in edit) {
     const [name] = [...keyspaceIds].find(([, id]) => id === edit.restore.keyspaceId) ?? []
     if (name === undefined) throw invalid('The keyspace was dropped while it was restored.')
-    draft.schema = editForRestore(draft.schema, edit.restore, name, featureLevel)
+    draft.schema = editForRestore(draft.schema, edit.restore, name)
     if ('source' in edit.restore) checkViews(draft, name)
     return undefined
   }
@@ -144,7 +143,7 @@ function applyEdit(draft: MapDraft, edit: SchemaEdit): SchemaChange | undefined 
     return eventOf(statement, keyspace)
   }
   const context = { keyspaceIds, keyspace, wallMs, stampTimeMs, tableId, warn: draft.warn }
-  const { schema, event } = editSchema(draft.schema, statement, { ...context, featureLevel })
+  const { schema, event } = editSchema(draft.schema, statement, context)
   const mayBreakViews = ['createView', 'alterType', 'dropType'].includes(statement.kind)
   draft.schema = schema
   if (event !== undefined && mayBreakViews) checkViews(draft, event.keyspace)

@@ -14,7 +14,6 @@ import {
   TABLE_OPTION_NAMES,
   type TypeSyntax,
 } from '@cassiopeia/cql'
-import { FeatureLevel } from '@cassiopeia/protocol'
 import type { Gap } from './gaps'
 import type {
   FoundColumn,
@@ -35,8 +34,6 @@ export interface TranslatedTable {
 }
 
 export interface TranslateOptions {
-  /** The cluster's feature level. Default: the newest. */
-  readonly featureLevel?: number | undefined
   /** The kinds of gaps that `--accept` names. */
   readonly accepted?: readonly string[] | undefined
 }
@@ -86,7 +83,7 @@ export class SchemaTranslator {
     if (refusal !== undefined) return this.lack('types', `table ${name}`, `is left out: ${refusal}`)
     const attempt = (kind: Gap['kind'], subject: string, text: string) => {
       const statements = [...this.types.values(), create, text]
-      const why = refusalOf(statements) ?? this.whyWithheld(kind, statements)
+      const why = refusalOf(statements) ?? this.whyWithheld(kind)
       if (why === undefined) return text
       return this.lack(kind, `${subject} of ${name}`, `is left out: ${why}`) ?? []
     }
@@ -104,13 +101,10 @@ export class SchemaTranslator {
     if (!this.hasType(quoteTypeName(name))) this.lack('types', `type ${name}`, 'is left out')
   }
 
-  /** Views and some indexes need a feature level. `--accept` leaves those out, as in 0.5.0. */
-  private whyWithheld(kind: Gap['kind'], statements: readonly string[]): string | undefined {
-    const { featureLevel = Infinity, accepted = [] } = this.options
-    const needed = FeatureLevel.indexes
-    if (featureLevel >= needed && !accepted.includes(kind)) return undefined
-    if (kind === 'indexes' && refusalOf(statements, needed - 1) === undefined) return undefined
-    return featureLevel < needed ? `it needs feature level ${needed}` : `--accept names ${kind}`
+  /** `--accept views` leaves out all views, even those that could be created. */
+  private whyWithheld(kind: Gap['kind']): string | undefined {
+    const isWithheld = kind === 'views' && this.options.accepted?.includes(kind)
+    return isWithheld ? '--accept names views' : undefined
   }
 
   private lack(kind: Gap['kind'], subject: string, outcome: string): undefined {
@@ -227,9 +221,9 @@ function indexText({ name, isCustom, options }: FoundIndex, table: string): stri
 }
 
 /** Returns why a node would refuse the statements, or undefined. */
-function refusalOf(statements: readonly string[], featureLevel?: number): string | undefined {
+function refusalOf(statements: readonly string[]): string | undefined {
   try {
-    const schema = schemaFromStatements(statements, featureLevel)
+    const schema = schemaFromStatements(statements)
     for (const { keyspace } of schema.tables) checkViewFilters(schema, keyspace)
     return undefined
   } catch (error) {

@@ -33,7 +33,7 @@ export interface FilesClient {
 /** The methods of `CassioClient` that an import from Redis needs. */
 export interface CopyTarget
   extends Pick<TransferClient, 'set' | 'getEntry' | 'itemPages' | 'stage'> {
-  clusterMap(): Pick<ClusterMap, 'clusterId' | 'featureLevel'>
+  clusterMap(): Pick<ClusterMap, 'clusterId'>
   del(key: Buffer, options: TransferRequest): Promise<unknown>
   keys(options: {
     readonly keyEncoding: 'buffer'

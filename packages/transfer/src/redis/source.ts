@@ -106,12 +106,10 @@ export class RedisSource {
    * Reads a key with its expiry. Returns undefined if the key does not exist.
    *
    * @param reserve Waits until a value of about this size fits into memory.
-   * @param mayPage Whether the caller can take a collection in pages.
    */
   async read(
     key: Buffer,
     reserve: (bytes: number) => Promise<void> | undefined,
-    mayPage: boolean,
   ): Promise<SourceValue | SourceCollection | Unreadable | undefined> {
     try {
       const [reply, expiresAtMs, bytes] = await Promise.all([
@@ -123,10 +121,9 @@ export class RedisSource {
       if (type === 'none' || expiresAtMs === null) return undefined
       const isCollection = type === 'stream' || COLLECTION_TYPES.has(type)
       if (!isCollection && type !== 'string') return { left: { what: 'type', type } }
-      const paged =
-        isCollection && mayPage
-          ? { type, expiresAtMs, pages: () => sourcePages(this, key, type) }
-          : undefined
+      const paged = isCollection
+        ? { type, expiresAtMs, pages: () => sourcePages(this, key, type) }
+        : undefined
       if (paged !== undefined && (await this.sizeOf(key, type, bytes)) > WHOLE_BYTES_MAX) {
         await reserve(4 * PAGE_BYTES)
         return paged
@@ -141,7 +138,7 @@ export class RedisSource {
     } catch (error) {
       const { word } = error as RedisErrorReply
       if (!(error instanceof RedisErrorReply)) throw error
-      if (isReplaced(error)) return this.read(key, () => undefined, mayPage)
+      if (isReplaced(error)) return this.read(key, () => undefined)
       if (word === 'MOVED' || word === 'ASK') return { left: { what: 'moved' } }
       if (word === 'NOPERM') return { left: { what: 'denied' } }
       throw error

@@ -14,7 +14,7 @@ import type { Progress } from '../common/progress'
 import { prefixed } from '../import/run-import'
 import { compareKey } from './compare-key'
 import type { Login } from './connection'
-import { readable, reasonOf, takesPages, whileReplaced } from './copy-redis'
+import { readable, reasonOf, whileReplaced } from './copy-redis'
 import { KeyWorkQueue, type Work } from './key-work-queue'
 import { SkippedKeys } from './skipped-keys'
 import { RedisSource, SCAN_START } from './source'
@@ -149,7 +149,7 @@ export class RedisVerify {
     const { request, prefix } = this.options
     const name = prefixed(key, prefix)
     const { target } = this
-    const found = await this.source.read(key, reserve, takesPages(target))
+    const found = await this.source.read(key, reserve)
     if (found === undefined) return (await readEntry(target, name, request)) && 'extra'
     if ('left' in found) {
       this.left.note(key, found.left)

@@ -94,32 +94,28 @@ test.each<[string, Partial<FoundTable>, string[], string | undefined]>([
   expect(translator.gaps.map(({ kind }) => kind)).toEqual(kinds)
 })
 
-test.each<[number, string[], string[]]>([
-  [8, [], []],
-  [7, [], ['indexes', 'indexes', 'views']],
-  [8, ['views'], ['views']],
-  [8, ['indexes'], ['indexes', 'indexes']],
-])(
-  'schema of Cassandra: feature level %i, accepting %j: omits %j',
-  (featureLevel, accepted, kinds) => {
-    const index = (name: string, rest: Record<string, string> = {}) => {
-      const options = new Map<string, string>(
-        Object.entries({ class_name: 'sai', target: name, ...rest }),
-      )
-      return { name, isCustom: true, options }
-    }
-    const table: FoundTable = {
-      ...{ name: 't', flags: ['compound'], row: {}, triggers: [] },
-      columns: [KEY, column('a', 'text'), column('b', 'text'), column('c', 'vector<float, 2>')],
-      indexes: [index('a'), index('b', { case_sensitive: 'false' }), index('c')],
-      views: [{ name: 'v', columns: [KEY], row: { where_clause: 'k IS NOT NULL' } }],
-    }
-    const source = { name: 'ks', replication: new Map(), tables: [table], types: [], functions: [] }
-    const translator = new SchemaTranslator(source, 'ks', { featureLevel, accepted })
-    expect(translator.translate(table)?.statements).toHaveLength(5 - kinds.length)
-    expect(translator.gaps.map(({ kind }) => kind)).toEqual(kinds)
-  },
-)
+test.each<[string[], string[]]>([
+  [[], []],
+  [['views'], ['views']],
+  [['indexes'], []],
+])('schema of Cassandra: accepting %j: omits %j', (accepted, kinds) => {
+  const index = (name: string, rest: Record<string, string> = {}) => {
+    const options = new Map<string, string>(
+      Object.entries({ class_name: 'sai', target: name, ...rest }),
+    )
+    return { name, isCustom: true, options }
+  }
+  const table: FoundTable = {
+    ...{ name: 't', flags: ['compound'], row: {}, triggers: [] },
+    columns: [KEY, column('a', 'text'), column('b', 'text'), column('c', 'vector<float, 2>')],
+    indexes: [index('a'), index('b', { case_sensitive: 'false' }), index('c')],
+    views: [{ name: 'v', columns: [KEY], row: { where_clause: 'k IS NOT NULL' } }],
+  }
+  const source = { name: 'ks', replication: new Map(), tables: [table], types: [], functions: [] }
+  const translator = new SchemaTranslator(source, 'ks', { accepted })
+  expect(translator.translate(table)?.statements).toHaveLength(5 - kinds.length)
+  expect(translator.gaps.map(({ kind }) => kind)).toEqual(kinds)
+})
 
 test('address of Cassandra: no text repeats the password', () => {
   const address = readCassandraUrl('cassandras://ann:hush%2F@[::1]/shop')

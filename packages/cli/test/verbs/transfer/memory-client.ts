@@ -7,14 +7,24 @@ import type {
 } from '../../../../transfer/src/common/client'
 import { stored } from '../../../../transfer/src/formats/notation'
 
-/** The note of each export from a `MemoryClient`, which has no cuts. */
-export const NO_CUT: unknown = expect.stringMatching(/not show one moment: .* feature level 4/)
+/** The note of each export from a `MemoryClient`, whose user may take no cut. */
+export const NO_CUT: unknown = expect.stringMatching(/not show one moment: .* the grant backup/)
+
+const ALL = Buffer.alloc(0)
 
 type Kept = Entry<StoredValue>
 
 /** A cluster that is a map, in the order of its keys. */
 export class MemoryClient implements TransferClient {
-  readonly access = { whoami: async () => ({ isRoot: true }) }
+  readonly access = {
+    whoami: async () => ({
+      user: 'copier',
+      isRoot: false,
+      read: [ALL],
+      write: [ALL],
+      abilities: ['read-files', 'write-files'],
+    }),
+  }
   readonly kept = new Map<string, Kept>()
   readonly files = { async *list() {} }
   readonly writes: [key: string, options: TransferWrite][] = []

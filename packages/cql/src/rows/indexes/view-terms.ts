@@ -32,7 +32,7 @@ export interface ViewRequest {
   readonly kind: 'view'
   /** The id of the view's index without `conditions`. */
   readonly index: string
-  /** The id of the index that replicas keep for the view. 0.6.0 neither sends nor reads it. */
+  /** The id of the index that replicas keep for the view. */
   readonly kept?: string
   readonly spans: readonly TextSpan[]
   readonly isReverse: boolean
