@@ -1,4 +1,4 @@
-import type { ControlMethod, TraceContext } from '@cassiopeia/protocol'
+import type { TraceContext } from '@cassiopeia/protocol'
 import type { ReadSink, WriteSink } from '@cassiopeia/storage'
 
 /**
@@ -106,7 +106,7 @@ export interface Tracing {
   onPeerCall(
     peer: TracedPeer,
     id: number,
-    method: ControlMethod,
+    method: string,
     params: unknown,
     deadlineMs: number,
   ): void

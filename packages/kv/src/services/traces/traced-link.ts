@@ -11,6 +11,7 @@ import {
   Request,
   readUint32,
   type TraceContext,
+  REQUEST_TRACES_MAX,
 } from '@cassiopeia/protocol'
 import type { LinkTraces } from '../../base/telemetry/tracing'
 import type { LinkOwner } from '../../base/transport/link'
@@ -55,12 +56,10 @@ export class TracedLink implements LinkOwner, LinkTraces {
   private parents: TraceContext[] = []
   private announcedId = 0
 
-  /** @param parentsMax The most TRACE messages that count for one request. */
   constructor(
     private readonly session: LinkOwner,
     private readonly source: SpanSource,
     private readonly open: OpenRequests,
-    private readonly parentsMax: number,
   ) {}
 
   onMessage(type: number, buffer: Buffer, from: number, to: number): void {
@@ -116,7 +115,7 @@ export class TracedLink implements LinkOwner, LinkTraces {
     if (trace === undefined) return
     if (trace.id !== this.announcedId) this.parents = []
     this.announcedId = trace.id
-    if (this.parents.length < this.parentsMax) this.parents.push(trace.parent)
+    if (this.parents.length < REQUEST_TRACES_MAX) this.parents.push(trace.parent)
   }
 
   private begin(type: number, buffer: Buffer, from: number, to: number): void {

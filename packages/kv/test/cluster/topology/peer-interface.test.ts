@@ -1,10 +1,9 @@
 import { KeyedRandom } from '@cassiopeia/env'
-import { type CassioError, NO_STAMP } from '@cassiopeia/protocol'
+import type { CassioError } from '@cassiopeia/protocol'
 import { chooseSeed } from '../../../../../test/seed'
 import type { PeerLink } from '../../../src/base/transport/peer-link'
 import { LEADER } from '../../../src/cluster/members/leader-calls'
 import type { ClusterView } from '../../../src/cluster/topology/cluster-view'
-import { SERIAL_PEERS } from '../../../src/replication/paxos/compat/serial-calls'
 import { REPAIR } from '../../../src/replication/repair/repair-calls'
 import { WATCH_PEERS } from '../../../src/replication/watch/watch-calls'
 
@@ -18,7 +17,6 @@ const REPAIR_METHODS = [
 ]
 const INTERFACES = [
   ['repair', REPAIR, REPAIR_METHODS],
-  ['serial', SERIAL_PEERS, ['prepare', 'accept', 'acceptChange', 'look', 'spread']],
   ['leader', LEADER, ['members', 'join', 'access', 'move-report', 'move-damage']],
   ['watch', WATCH_PEERS, ['changes', 'poll']],
 ] as const
@@ -89,12 +87,12 @@ describe.each(INTERFACES)('calls between nodes: %s', (_, calls, names) => {
 })
 
 test('calls between nodes: this node has a newer row for the partition: it refuses locally', async () => {
-  const own = { look: async () => ({}) }
+  const own = { fetch: async () => ({}) }
   const view = { map: { versions: [1, 5] } } as unknown as ClusterView
-  const peer = SERIAL_PEERS.current(own as never, () => view)
-  const call = { epoch: 3, key: Buffer.from(NO_STAMP) }
-  await expect(peer.look({ ...call, partition: 0 })).resolves.toEqual({})
-  await expect(peer.look({ ...call, partition: 1 })).rejects.toMatchObject({
+  const peer = REPAIR.current(own as never, () => view)
+  const call = { epoch: 3, keys: [] }
+  await expect(peer.fetch({ ...call, partition: 0 })).resolves.toEqual({})
+  await expect(peer.fetch({ ...call, partition: 1 })).rejects.toMatchObject({
     code: 'CASSIO_STALE_MAP',
   })
 })

@@ -35,8 +35,6 @@ export interface PaxosTuning {
   readonly holdMs: number
   /** `CellSpreader` sends its cells early once more than this many wait. */
   readonly heldCells: number
-  /** The most bytes of cells in the answer to a batch of calls from an earlier release. */
-  readonly batchBytes: number
 
   /** If set, a node that is a key's only replica uses neither promises nor locks. */
   readonly usesSoleReplica: boolean
@@ -71,7 +69,6 @@ export function paxosTuning(ports: Pick<Ports, 'tuning'>, totalBytes = Infinity)
     knownCellsBytes: tuning.threshold('paxos.known-cells-bytes', cacheBytes, 4 * KIB),
     holdMs: tuning.threshold('paxos.hold-ms', 10, 1),
     heldCells: tuning.threshold('paxos.held-cells', 4_096, 1),
-    batchBytes: tuning.threshold('paxos.batch-bytes', MIB, KIB),
     usesSoleReplica: usesShortcut(ports, 'paxos.sole-replica'),
     runsImmediately: usesShortcut(ports, 'paxos.immediate-changes'),
     remembersIdleKeys: usesShortcut(ports, 'paxos.idle-keys'),

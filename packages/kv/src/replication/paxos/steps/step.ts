@@ -44,7 +44,7 @@ export const StepKind = Object.freeze({
 })
 export type StepKind = (typeof StepKind)[keyof typeof StepKind]
 
-/** The names of steps in traces, and in calls of earlier releases. */
+/** The names of steps in traces. */
 export const STEP_METHODS = Object.freeze({
   [StepKind.prepare]: 'serial-prepare',
   [StepKind.accept]: 'serial-accept',

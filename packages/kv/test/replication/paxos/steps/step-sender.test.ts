@@ -4,7 +4,6 @@ import { RespClient } from '../../../../../redis/test/resp-client'
 import { LoopTime } from '../../../../src/base/transport/loop-time'
 import type { PeerLink } from '../../../../src/base/transport/peer-link'
 import type { ClusterView } from '../../../../src/cluster/topology/cluster-view'
-import { serveTogether } from '../../../../src/replication/paxos/compat/served-batches'
 import {
   STEP_MS_MIN,
   StepKind,
@@ -24,14 +23,14 @@ function senderWith(spaceBytes: number) {
   const { timers, clock } = simulation.process('node').ports
   let id = 0
   const calls = { newId: () => (id += 1), call: jest.fn() }
-  const unused = { own: { send() {} }, ownPast: { past: jest.fn() }, sendAsCall: jest.fn() }
+  const unused = { own: { send() {} }, ownPast: { past: jest.fn() } }
   const sender = new StepSender({ ...unused, calls, timers, time: new LoopTime(clock) })
   const link = { begin: jest.fn(() => 0), writer: { buffer: Buffer.alloc(2 * spaceBytes) } }
   const peer = {
     ...{ name: 'peer', open: true, isUsable: true, link, ask() {}, deadlineFor: Number },
     hasBudgetFor: (bytes: number) => bytes <= spaceBytes,
   } as unknown as PeerLink
-  const view = { map: { featureLevel: 6 }, peers: [peer], ownIndex: 1, addressOf: String }
+  const view = { peers: [peer], ownIndex: 1, addressOf: String }
   const ends: string[] = []
   const sink = {
     onAnswer: (token: number) => void ends.push(`${token} taken`),
@@ -93,8 +92,8 @@ test('steps: one key waits on all replicas: the others of its turn do not wait',
   })
 })
 
-test.each([5, 6])('steps: large cells at feature level %d: the rounds succeed', async (level) => {
-  await withCluster({ nodes: 3, seed: 1, node: { featureLevelMax: level } }, async (cluster) => {
+test('steps: large cells: the rounds succeed', async () => {
+  await withCluster({ nodes: 3, seed: 1 }, async (cluster) => {
     const [client, redis] = [await connectClient(cluster), await RespClient.dial(cluster)]
     const keys = ['a', 'b', 'c', 'd']
     for (const key of keys) await cluster.run(client.set(key, 'x'.repeat(20_000)))
@@ -106,11 +105,4 @@ test.each([5, 6])('steps: large cells at feature level %d: the rounds succeed', 
     expect(cluster.simulation.nowMs - beganMs).toBeLessThan(100)
     await cluster.run(client.disconnect())
   })
-})
-
-test('batch of an earlier release: a cell does not fit into the answer: later answers are still sent', async () => {
-  const cell = Buffer.alloc(2_000)
-  const calls = [['serial-look'], ['serial-accept']]
-  const serve = async (method: string) => (method === 'serial-look' ? { cell } : {})
-  expect(await serveTogether({ calls }, serve, 1_000)).toEqual([{ isLeft: true }, { result: {} }])
 })
