@@ -20,7 +20,10 @@ test('costs of repair: few sessions and saves, only changed partitions read, sho
 
     const saves = jest.spyOn(RepairRows.prototype, 'addTo')
     const cells = jest.spyOn(MemtableCursor.prototype, 'advance')
-    const threadJobs = jest.spyOn(Digester.prototype as unknown as { run(): void }, 'run')
+    const threadJobs = jest.spyOn(
+      Digester.prototype as unknown as { pageOnThread(): void },
+      'pageOnThread',
+    )
     const pages = jest.spyOn(Digester.prototype, 'page')
     /** Counts an interval, and scales the counts to one comparison of each partition. */
     const cycle = async (eachSecond: (second: number) => Promise<unknown>) => {

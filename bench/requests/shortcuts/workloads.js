@@ -180,10 +180,9 @@ function encode(words) {
 }
 
 /** Stores the keys k0, k1, … */
-function stored(count, valueBytes) {
+function stored(keys, valueBytes) {
   const value = 'v'.repeat(valueBytes)
-  return async (client, side) => {
-    const keys = count ?? side.keys
+  return async (client) => {
     for (let from = 0; from < keys; from += 1_000) {
       const length = Math.min(1_000, keys - from)
       await client.setMany(Array.from({ length }, (_, i) => [`k${from + i}`, value]))
@@ -209,7 +208,7 @@ const moving = (factor) => ({
   roundsMax: 2,
   async prepare(side) {
     const client = await side.sdk()
-    await stored(side.keys * factor, KIB)(client, side)
+    await stored(side.keys * factor, KIB)(client)
     return async () => {
       const address = await side.cluster.join(side.flags)
       const request = { add: [address], replicationFactor: side.cluster.nodes.size }
@@ -343,11 +342,6 @@ const WORKLOADS = {
   'tables.filters': besideDeletes,
   'tables.indexes': byIndex,
   'tables.row-by-key': rowsByKey,
-  'repair.cached-roots': bySdk(
-    'a repair of equal replicas, at feature level 1',
-    { nodes: 3, callers: 1, flags: ['--feature-level-max', '1'], fill: stored(undefined, 3 * KIB) },
-    (client) => client.repair(),
-  ),
   'moves.copy': moving(1),
   'moves.ingest': moving(10),
   'client.replica-routing': bySdk(

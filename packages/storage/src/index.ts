@@ -25,19 +25,12 @@ export { type BatchCheck, type BatchFraming, BatchReader } from './batch-reader'
 export { LogDamage } from './commit-log/replay'
 export { PURGE_SLOTS, PurgeTimes } from './delete-log/purge-times'
 export { NEVER_PROVEN, PROVEN_ALONE, type TombstoneProof } from './delete-log/tombstone-proof'
-export {
-  DIGEST_BYTES,
-  DIGEST_LEAVES,
-  type DigestRequest,
-  EXPIRY_MARGIN_MS,
-  type PartitionDigest,
-} from './digest/digest'
-export { countsIn, DigestBuilder, digestLeafOf, isDeadIn, rootOf } from './digest/digest-builder'
+export { DIGEST_LEAVES, EXPIRY_MARGIN_MS } from './digest/digest'
+export { isDeadIn } from './digest/digest-builder'
 export {
   type DigestPage,
   type DigestPageRequest,
   type DigestPart,
-  type DigestScope,
   PAGE_LEAF_BYTES,
 } from './digest/digest-page'
 export {
@@ -49,7 +42,6 @@ export {
   isListed,
   splitEntries,
 } from './digest/entries'
-export { hasLeaf } from './digest/page-builder'
 export type { StorePorts } from './engine/engine-parts'
 export type { RangePage, RangeSink, ShortRange } from './engine/range/short-range'
 export { RANGE_KEYS_MAX } from './engine/range/short-range'

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { KeyedRandom, nodePorts, type SimProcess, type Simulation } from '@cassiopeia/env'
 import { testSeeds } from '../../../test/seed'
 import { byTier } from '../../../test/tiers'
-import { digestsOf, leavesOf, request } from './digest/digest-support'
+import { digestsIn, digestsOf, leavesOf, request } from './digest/digest-support'
 import {
   askModel,
   askStore,
@@ -102,7 +102,7 @@ class StoreUnderTest {
     const cutoffMs = Math.floor(this.environment.wallMs())
     // If tombstones are removed, the request treats all of them as proven.
     const asked = request(cutoffMs, this.stamps === 'ties' ? 0 : cutoffMs)
-    const digests = await this.client.store.digest(asked)
+    const digests = await digestsIn(this.client.store, asked)
     expect(leavesOf(digests)).toEqual(leavesOf(digestsOf(model.cells.values(), asked)))
   }
 

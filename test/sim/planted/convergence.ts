@@ -8,7 +8,6 @@ import {
   type AntiEntropyParts,
 } from '../../../packages/kv/src/replication/repair/anti-entropy'
 import { CellCopier } from '../../../packages/kv/src/replication/repair/cell-copier'
-import { WholeComparison } from '../../../packages/kv/src/replication/repair/compat/whole-comparison'
 import { DigestReader } from '../../../packages/kv/src/replication/repair/digest-reader'
 import { LocalRepairPeer } from '../../../packages/kv/src/replication/repair/local-repair-peer'
 import { PagedComparison } from '../../../packages/kv/src/replication/repair/paged-comparison'
@@ -90,11 +89,7 @@ export const CONVERGENCE_BUGS: readonly PlantedBug[] = [
     needs: [],
     seedsMax: 60,
     rules: BACK,
-    plant: () =>
-      all(
-        replace(PagedComparison, 'compare', () => () => Promise.resolve([])),
-        replace(WholeComparison, 'compare', () => () => Promise.resolve([])),
-      ),
+    plant: () => replace(PagedComparison, 'compare', () => () => Promise.resolve([])),
   },
   {
     name: 'digests leave out tombstones',

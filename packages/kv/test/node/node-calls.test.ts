@@ -8,8 +8,8 @@ import { withAccess } from '../cluster/access/support'
 const RELEASED_CALLS = `
   access changes explain has-map hot-keys join lease-beat lease-release lease-take lease-write
   leases map members move-damage move-fences move-report page page-by-key publish refusals repair
-  repair-apply repair-begin repair-commit repair-digests repair-fetch repair-leaves repair-list
-  repair-mark repair-prepare repair-promise repair-promises repair-sums resp scan scan-by-key
+  repair-apply repair-begin repair-commit repair-fetch repair-list
+  repair-mark repair-prepare repair-promise repair-promises resp scan scan-by-key
   serial sql-apply-schema sql-changes sql-plan-schema sql-query sql-schema sql-state sql-subscribe
   sql-unsubscribe sql-write status subscribers sweep-keys token touch traffic transaction users
   vote watch whoami

@@ -11,8 +11,6 @@ import type { ErrorCode } from '../common/errors'
  * | method          | params               | result               |
  * | --------------- | -------------------- | -------------------- |
  * | repair-begin    | `RepairBegin`        | `RepairBegun`        |
- * | repair-digests  | `RepairDigests`      | `RepairDigested`     |
- * | repair-leaves   | `RepairLeaves`       | `Buffer`, the leaves |
  * | repair-list     | `RepairList`         | `RepairListed`       |
  * | repair-fetch    | `RepairFetch`        | `RepairCells`        |
  * | repair-apply    | `RepairApply`        | `RepairApplied`      |
@@ -21,7 +19,6 @@ import type { ErrorCode } from '../common/errors'
  * | repair-mark     | `RepairMark`         | null                 |
  * | repair-promises | `RepairPromises`     | `RepairPromised`     |
  * | repair-promise  | `RepairPromise`      | null                 |
- * | repair-sums     | `RepairSums`         | `RepairSummed`       |
  * | repair-page     | `RepairPage`         | `RepairPaged`        |
  * | repair-restore  | `RepairRestore`      | `RepairApplied`      |
  * | repair-send     | `RepairSend`         | `RepairSent`         |
@@ -29,11 +26,6 @@ import type { ErrorCode } from '../common/errors'
  * | repair-copy     | `RepairCopy`         | `PackedPage`         |
  * | repair-pull     | `RepairPull`         | `RepairPulled`       |
  * | repair-tail     | `RepairTail`         | `RepairTailPage`     |
- *
- * A node knows the two calls about Paxos promises only if its WELCOME message has `movesPromises`,
- * and `repair-sums` only if that has `sumsUp`. A node knows `repair-page` and `repair-restore` if
- * it supports `FeatureLevel.partialRepair`, the next three with `FeatureLevel.datacenters`, and the
- * last two with `FeatureLevel.wholeRepairs`.
  */
 
 interface RepairCall {
@@ -53,11 +45,8 @@ export interface RepairBegun {
   readonly generation: number
   /** The time up to which each partition is proven, as far as this node knows. */
   readonly provenMs: readonly number[]
-  /**
-   * The partitions in which this node may lack cells below the proof. Absent from nodes that do not
-   * know `repair-page`.
-   */
-  readonly fullDue?: readonly number[]
+  /** The partitions in which this node may lack cells below the proof. */
+  readonly fullDue: readonly number[]
   /** The damaged partitions from which this node offers the cells that it can still read. */
   readonly salvaged?: readonly number[]
 }
@@ -70,30 +59,19 @@ interface RepairLimits {
   readonly judgedMs?: number
 }
 
-/** Asks for the roots of the partitions' digest trees, over cells up to `cutoffMs`. */
-export interface RepairDigests extends RepairCall, RepairLimits {
+/** Asks for the next page of the partitions' digests. */
+export interface RepairPage extends RepairCall, RepairLimits {
   readonly partitions: readonly number[]
   /**
    * The time up to which each partition is proven. The receiver adopts these times, and leaves
    * older tombstones out of the digests.
    */
   readonly provenMs: readonly number[]
-}
-
-export interface RepairDigested {
-  /** 8 bytes for each partition. */
-  readonly roots: Buffer
-  /** The partitions that cannot be compared because they have a damaged block. */
-  readonly damaged: readonly number[]
-}
-
-/** Asks for the next page of the partitions' digests. */
-export interface RepairPage extends RepairDigests {
   /**
    * Which cells to cover. 'full': all, except dead cells up to the proof. 'partial': those above
-   * the proof. 'later': those above the cutoff.
+   * the proof.
    */
-  readonly scope: 'full' | 'partial' | 'later'
+  readonly scope: 'full' | 'partial'
   /** In the first partition, only keys above this one. */
   readonly afterKey?: Buffer
   /** One bit per leaf of each partition. If given, the answer lists the keys of these leaves. */
@@ -117,20 +95,14 @@ export interface RepairPaged {
   readonly cells: number
 }
 
-/** Asks for the leaves of one partition's tree, as `repair-digests` computed it. */
-export interface RepairLeaves extends RepairCall, RepairLimits {
-  readonly partition: number
-  readonly provenMs: number
-}
-
-/** Asks for the versions of the keys in some leaves, sorted by key. */
+/** Asks for the versions of a partition's keys, sorted by key. */
 export interface RepairList extends RepairCall, RepairLimits {
   readonly partition: number
   readonly provenMs: number
-  /** One bit for each leaf. */
+  /** One bit for each leaf, and all are set. Only release 0.7.0 reads it. */
   readonly leaves: Buffer
   readonly afterKey?: Buffer
-  /** Asks for what can still be read despite damage. Releases up to 0.5.0 ignore it. */
+  /** Asks for what can still be read despite damage. */
   readonly isSalvage?: boolean
 }
 
@@ -150,12 +122,11 @@ export interface RepairFetch extends RepairCall {
   readonly bytesMax?: number
   /**
    * Asks also for the cells that keep CQL statements whole, up to this size for each CQL partition.
-   * Releases up to 0.5.0 ignore it.
    */
   readonly wholeBytesMax?: number
   /** With `wholeBytesMax`: asks for all later cells of the CQL partitions, proven or not. */
   readonly aboveMs?: number
-  /** Asks for what can still be read despite damage. Releases up to 0.5.0 ignore it. */
+  /** Asks for what can still be read despite damage. */
   readonly isSalvage?: boolean
 }
 
@@ -187,8 +158,8 @@ export interface RepairRestore extends RepairApply {
 export interface RepairSend extends RepairFetch {
   /** The seats (member numbers) of the target replicas, in any datacenters. */
   readonly to: readonly number[]
-  /** Whether the caller streams large tails: see `RepairSent.cut`. */
-  readonly hasStreams?: boolean
+  /** Only release 0.7.0 reads it. Without it, that release never answers with `RepairSent.cut`. */
+  readonly hasStreams?: true
 }
 
 export interface RepairSent {
@@ -246,7 +217,7 @@ export interface RepairCommit extends RepairCall {
   readonly partial?: readonly number[]
   /**
    * Nothing waits for this proof, so a replica may save it later, together with the next one. A
-   * crash before that is like a lost commit. Releases up to 0.5.0 ignore this field.
+   * crash before that is like a lost commit.
    */
   readonly isRoutine?: boolean
 }
@@ -283,19 +254,6 @@ export interface RepairPromised {
 export interface RepairPromise extends RepairCall {
   readonly partition: number
   readonly promises: readonly KeyPromise[]
-}
-
-/** Asks for each partition's digest root over its current cells, in memory and in tables. */
-export interface RepairSums extends RepairCall {
-  /** In rising order. */
-  readonly partitions: readonly number[]
-}
-
-export interface RepairSummed {
-  /** 8 bytes for each partition. The answer may stop early, but covers at least one partition. */
-  readonly roots: Buffer
-  /** How many cells were included. */
-  readonly cells: number
 }
 
 /** Asks a replica to get cells of one CQL partition, together with their tail, by a stream. */

@@ -11,7 +11,7 @@ import {
   mix32,
   stampMs,
 } from '@cassiopeia/protocol'
-import { DIGEST_BYTES, DIGEST_LEAVES, EXPIRY_MARGIN_MS, type PartitionDigest } from './digest'
+import { DIGEST_LEAVES, EXPIRY_MARGIN_MS } from './digest'
 import { PAGE_LEAF_BYTES } from './digest-page'
 
 /**
@@ -73,28 +73,6 @@ export function countsIn(
   return ms <= cutoffMs && (ms > provenMs || !isDeadIn(cell, at, judgedMs))
 }
 
-/**
- * The root of a partition's hash tree, 8 bytes. The root is zero if all leaves are zero.
- * @param leaves In the format of `PartitionDigest.leaves`.
- */
-export function rootOf(leaves: Uint8Array): Uint8Array {
-  const view = new DataView(leaves.buffer, leaves.byteOffset, leaves.byteLength)
-  let rootA = 0
-  let rootB = 0
-  for (let leaf = 0; leaf < DIGEST_LEAVES; leaf += 1) {
-    const a = view.getUint32(leaf * DIGEST_BYTES)
-    const b = view.getUint32(leaf * DIGEST_BYTES + 4)
-    if (a === 0 && b === 0) continue
-    rootA += mixA(mixA(mixA(SEED_A ^ leaf) ^ a) ^ b)
-    rootB += mixB(mixB(mixB(SEED_B ^ leaf) ^ a) ^ b)
-  }
-  const root = new Uint8Array(DIGEST_BYTES)
-  const words = new DataView(root.buffer)
-  words.setUint32(0, rootA)
-  words.setUint32(4, rootB)
-  return root
-}
-
 /** Computes the digests of partitions, one after the other. The same object is reused for each. */
 export class DigestBuilder {
   /** The sums of all leaves. The two halves of leaf `i` are at `2 * i` and `2 * i + 1`. */
@@ -103,9 +81,6 @@ export class DigestBuilder {
   private readonly used = new Int32Array(DIGEST_LEAVES / 32)
   private provenMs = 0
   private cells = 0
-  private dead = 0
-  private above = 0
-  private expiryMs = Number.POSITIVE_INFINITY
   private halfA = 0
   private halfB = 0
 
@@ -122,37 +97,19 @@ export class DigestBuilder {
     }
     this.provenMs = provenMs
     this.cells = 0
-    this.dead = 0
-    this.above = 0
-    this.expiryMs = Number.POSITIVE_INFINITY
   }
 
   /** Adds the cell at `at`, which must be the newest of its key. `hash` is the key's `keyHash`. */
   add(cell: Buffer, at: number, hash: number, provenMs: number = this.provenMs): void {
     const { cutoffMs, judgedMs, sums } = this
-    if (!countsIn(cell, at, cutoffMs, provenMs, judgedMs)) {
-      if (stampMs(cell, at + CELL_STAMP_AT) > cutoffMs) this.above += 1
-      return
-    }
-    const isDead = isDeadIn(cell, at, judgedMs)
+    if (!countsIn(cell, at, cutoffMs, provenMs, judgedMs)) return
     this.cells += 1
-    if (isDead) this.dead += 1
-    else if ((cellFlags(cell, at) & CellFlag.expires) !== 0) {
-      this.expiryMs = Math.min(this.expiryMs, cellExpiryMs(cell, at) - EXPIRY_MARGIN_MS)
-    }
-    this.digestOf(cell, at, hash, isDead)
+    this.digestOf(cell, at, hash, isDeadIn(cell, at, judgedMs))
     const leaf = digestLeafOf(hash)
     this.used[leaf >>> 5]! |= 1 << (leaf & 31)
     const half = leaf * 2
     sums[half] = sums[half]! + this.halfA
     sums[half + 1] = sums[half + 1]! + this.halfB
-  }
-
-  /** The digest of the cells that were added since `begin`. */
-  take(partition: number, damaged: boolean): PartitionDigest {
-    const { cells, dead, above, expiryMs } = this
-    const leaves = cells === 0 || damaged ? undefined : this.encode()
-    return { partition, leaves, cells, dead, above, expiryMs, damaged }
   }
 
   /** The leaves since `begin`, in the format of `DigestPart.leaves`; undefined without cells. */
@@ -171,16 +128,6 @@ export class DigestBuilder {
       }
     }
     return PAGE_LEAVES.slice(0, at)
-  }
-
-  /** Encodes the leaves as big-endian numbers, the form in which they are sent to other nodes. */
-  private encode(): Uint8Array {
-    const leaves = new Uint8Array(DIGEST_LEAVES * DIGEST_BYTES)
-    const view = new DataView(leaves.buffer)
-    for (let half = 0; half < DIGEST_LEAVES * 2; half += 1) {
-      view.setUint32(half * 4, this.sums[half]!)
-    }
-    return leaves
   }
 
   private digestOf(cell: Buffer, at: number, hash: number, isDead: boolean): void {

@@ -1,8 +1,7 @@
 import type { DigestRequest } from './digest'
 
 /**
- * A request for one page of a digest. A page covers some partitions, or a part of one partition. A
- * page differs from a whole digest (`digest.ts`) in four ways:
+ * A request for one page of a digest. A page covers some partitions, or a part of one partition.
  *
  * - It can leave out all cells with stamps up to `provenMs`, not just the dead cells. Tables that
  *   have only such cells are not read.
@@ -35,9 +34,9 @@ export interface DigestPageRequest extends DigestRequest {
 
 /**
  * The cells that a page covers. 'full': all except dead cells with stamps up to `provenMs`.
- * 'partial': cells with stamps above `provenMs`. 'later': only cells with stamps above `cutoffMs`.
+ * 'partial': cells with stamps above `provenMs`.
  */
-export type DigestScope = 'full' | 'partial' | 'later'
+type DigestScope = 'full' | 'partial'
 
 export interface DigestPage {
   /** One part per partition, in request order. A page may omit the last partitions, never all. */
@@ -61,7 +60,6 @@ export const PAGE_LEAF_BYTES = 9
 
 /** The page ignores cells of `request.partitions[index]` with stamps up to the returned time. */
 export function floorMsOf(request: DigestPageRequest, index: number): number {
-  if (request.scope === 'later') return request.cutoffMs
   const provenMs = request.provenMs[index]!
   // A `provenMs` of 0 means that nothing is proven. The result is then -1, so that a cell to which
   // a client gave the stamp 0 is not ignored.

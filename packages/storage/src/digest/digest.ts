@@ -1,7 +1,7 @@
 /**
  * Digests of partitions, by which two replicas find out where they differ. A digest is the lowest
  * level of a hash tree with 256 leaves. The hash of a cell's key assigns the cell to a leaf. A leaf
- * is the sum of its cells' hashes, so their order does not matter. `rootOf` combines the leaves.
+ * is the sum of its cells' hashes, so their order does not matter.
  *
  * Two replicas must agree even if they have purged tombstones, or turned expired cells into
  * tombstones, at different times. So a digest covers the newest cell of each key, with these rules
@@ -15,14 +15,11 @@
  * has a cell above the cutoff. This assumes that neither has purged a tombstone above `provenMs`,
  * and that neither wall clock is more than `EXPIRY_MARGIN_MS` past the cutoff during the digest.
  *
- * `digest-builder` computes digests, `jobs/digest-job` does so on a thread, `engine/digester`
- * starts that job.
+ * `digest-builder` hashes cells. A store returns digests in pages (`digest-page.ts`).
  *
  * @see Merkle, "A Digital Signature Based on a Conventional Encryption Function", CRYPTO 1987.
  */
 export const DIGEST_LEAVES = 256
-/** Size of a leaf, and of a root. */
-export const DIGEST_BYTES = 8
 
 /**
  * Cells that expire within this time after the cutoff count as dead already. A store turns expired
@@ -49,22 +46,4 @@ export interface DigestRequest {
    * the partition, in any of the compared stores.
    */
   readonly provenMs: readonly number[]
-}
-
-export interface PartitionDigest {
-  readonly partition: number
-  /** `DIGEST_LEAVES` times `DIGEST_BYTES` bytes. Undefined means all zeros: no cell counts. */
-  readonly leaves: Uint8Array | undefined
-  /** How many cells the digest covers, and how many of these are dead. */
-  readonly cells: number
-  readonly dead: number
-  /** Cells that were left out because their stamps are above the cutoff. */
-  readonly above: number
-  /**
-   * The lowest `judgedMs` at which a live cell would count as dead. That is the earliest expiry of
-   * a live cell, minus `EXPIRY_MARGIN_MS`. Infinity when no live cell expires.
-   */
-  readonly expiryMs: number
-  /** Whether the partition has a damaged block. Then the other fields mean nothing. */
-  readonly damaged: boolean
 }

@@ -49,8 +49,7 @@ export class PageBuilder {
     this.cells += 1
     const ms = stampMs(cell, at + CELL_STAMP_AT)
     if (ms <= this.floorMs) return
-    // A fence is never purged, so a full comparison covers it below the proof too. If a replica of
-    // an earlier release leaves it out, the comparison lists some leaves, and ends as usual.
+    // A fence is never purged, so a full comparison covers it below the proof too.
     const provenMs = showsKeptFence(cell, at) ? 0 : this.provenMs
     if (this.listedLeaves !== undefined) {
       const isWanted = hasLeaf(this.listedLeaves, digestLeafOf(cellKeyHash(cell, at)))
@@ -87,6 +86,6 @@ export class PageBuilder {
 }
 
 /** Whether the bit for `leaf` is set in `bits`. */
-export function hasLeaf(bits: Uint8Array, leaf: number): boolean {
+function hasLeaf(bits: Uint8Array, leaf: number): boolean {
   return (bits[leaf >>> 3]! & (1 << (leaf & 7))) !== 0
 }

@@ -1,9 +1,9 @@
 import { nextTurn, type Timer, type Timers, type WorkerHandle } from '@cassiopeia/env'
 import { cellKey, stampMs } from '@cassiopeia/protocol'
-import type { DigestRequest, PartitionDigest } from '../digest/digest'
+import type { DigestRequest } from '../digest/digest'
 import { type DigestPage, type DigestPageRequest, lowestFloorMsOf } from '../digest/digest-page'
 import { PageBuilder } from '../digest/page-builder'
-import type { DigestJob, DigestPageJob, DigestPageResult, DigestResult } from '../jobs/job'
+import type { DigestPageJob, DigestPageResult } from '../jobs/job'
 import type { StoreSettings } from '../options'
 import { type CellStore, Visit } from '../store'
 import { gatherMemory, pageOfMemory, type ScanMemory } from './digest-memory'
@@ -19,17 +19,13 @@ export interface DigesterParts {
   readonly timers: Timers
   readonly tables: TableSet
   readonly startWorker: () => WorkerHandle
-  /** Ensures that all cells of these partitions that were written before the call are in tables. */
-  readonly flushPartitions: (partitions: readonly number[]) => Promise<unknown>
   /** Resolves when all earlier writes are visible or refused. */
   readonly settled: () => Promise<void>
   readonly scanMemory: ScanMemory
   readonly scanRange: CellStore['scanRange']
 }
 
-type JobInputs = Pick<DigestJob, 'directory' | 'tables' | 'bytesPerSecondMax'>
-
-/** Computes digests and digest pages, one call at a time. A separate thread reads the tables. */
+/** Computes digest pages, one call at a time. A separate thread reads the tables. */
 export class Digester {
   private running: Promise<void> = Promise.resolve()
   /** Calls that are queued or running. */
@@ -46,13 +42,16 @@ export class Digester {
    * The queue of calls has no bound here: the caller must limit it.
    * @throws the job's errors; RangeError; code 'ECANCELED' when closed.
    */
-  digest(request: DigestRequest): Promise<PartitionDigest[]> {
-    return this.enqueue(() => this.digestWhole(request))
-  }
-
-  /** Like `digest`, for `CellStore.digestPage`. */
   page(request: DigestPageRequest): Promise<DigestPage> {
-    return this.enqueue(() => this.digestPage(request))
+    const result = this.running.then(() => this.digestPage(request))
+    this.calls += 1
+    this.idle?.cancel()
+    const done = () => {
+      this.calls -= 1
+      if (this.calls === 0) this.scheduleRelease()
+    }
+    this.running = result.then(done, done)
+    return result
   }
 
   /** Starts no more jobs, and cancels the running one. */
@@ -67,34 +66,6 @@ export class Digester {
     await this.running
     this.releaseWorker()
     await this.ending
-  }
-
-  private enqueue<Result>(work: () => Promise<Result>): Promise<Result> {
-    const result = this.running.then(work)
-    this.calls += 1
-    this.idle?.cancel()
-    const done = () => {
-      this.calls -= 1
-      if (this.calls === 0) this.scheduleRelease()
-    }
-    this.running = result.then(done, done)
-    return result
-  }
-
-  private async digestWhole(request: DigestRequest): Promise<PartitionDigest[]> {
-    const { partitions, cutoffMs, judgedMs, provenMs } = request
-    checkRequest(request, this.parts.settings.partitionsMax)
-    await this.parts.flushPartitions(partitions)
-    const limits = { partitions, cutoffMs, judgedMs, provenMs }
-    const { digests } = await this.run<DigestResult>(-1, (inputs) => ({
-      type: 'digest',
-      ...limits,
-      ...inputs,
-    }))
-    const { distrusted } = this.parts.tables.damage
-    return digests.map((each) =>
-      distrusted.has(each.partition) ? { ...each, damaged: true } : each,
-    )
   }
 
   private async digestPage(asked: DigestPageRequest): Promise<DigestPage> {
@@ -118,23 +89,9 @@ export class Digester {
    * flush in between may show a cell twice, but cannot hide it.
    */
   private async pageOnThread(asked: DigestPageRequest): Promise<DigestPage> {
-    const { request, memory, lastKey } = await gatherMemory(asked, this.parts.scanMemory)
-    const { page } = await this.run<DigestPageResult>(lowestFloorMsOf(request), (inputs) => ({
-      type: 'digest-page',
-      ...request,
-      ...inputs,
-      memory,
-      lastKey,
-    }))
-    return page
-  }
-
-  /** Runs a job on the tables that have a stamp above `floorMs`. */
-  private async run<Result extends DigestResult | DigestPageResult>(
-    floorMs: number,
-    jobOf: (inputs: JobInputs) => DigestJob | DigestPageJob,
-  ): Promise<Result> {
-    const { settings, directory, tables, startWorker } = this.parts
+    const { settings, directory, tables, startWorker, scanMemory } = this.parts
+    const { request, memory, lastKey } = await gatherMemory(asked, scanMemory)
+    const floorMs = lowestFloorMsOf(request)
     if (this.closed) throw Object.assign(new Error('closed'), { code: 'ECANCELED' })
     const { version } = tables
     version.retain()
@@ -147,12 +104,19 @@ export class Digester {
           aboveMs: floorMs < 0 ? undefined : floorMs,
         }
       })
-      const bytesPerSecondMax = settings.compactionBytesPerSecondMax
+      const job: DigestPageJob = {
+        type: 'digest-page',
+        ...request,
+        directory,
+        tables: refs,
+        bytesPerSecondMax: settings.compactionBytesPerSecondMax,
+        memory,
+        lastKey,
+      }
       this.worker ??= startWorker()
-      const job = jobOf({ directory, tables: refs, bytesPerSecondMax })
-      const result = (await this.worker.run(job)) as Result
-      for (const damage of result.damages) tables.quarantine(damage)
-      return result
+      const { page, damages } = (await this.worker.run(job)) as DigestPageResult
+      for (const damage of damages) tables.quarantine(damage)
+      return page
     } finally {
       version.release()
     }

@@ -1,5 +1,4 @@
 import type { SegmentSize } from '../commit-log/writer'
-import type { DigestRequest, PartitionDigest } from '../digest/digest'
 import type { DigestPage, DigestPageRequest } from '../digest/digest-page'
 import type { LogLocationsImage } from '../engine/write/log-locations'
 import type { ValueFileInfo } from '../manifest/format'
@@ -14,14 +13,7 @@ import type { ValueDirectories, ValueFileId } from '../values/value-file-id'
  * is complete and durable, its directory entry included. A job that fails or is cancelled removes
  * the tables that it has not reported, as far as it can; recovery removes what a crash leaves.
  */
-export type StoreJob =
-  | FlushJob
-  | MergeJob
-  | PurgeJob
-  | VerifyJob
-  | ExpiryJob
-  | DigestJob
-  | DigestPageJob
+export type StoreJob = FlushJob | MergeJob | PurgeJob | VerifyJob | ExpiryJob | DigestPageJob
 
 interface WritingJob {
   /** Directory of the tables. */
@@ -166,17 +158,6 @@ export interface ExpiryJob {
   readonly bytesPerSecondMax: number
 }
 
-/**
- * Computes digests of partitions, whose newest cells are all in `tables`. A damaged block marks the
- * partitions that it may hold as damaged, and the job goes on. Resolves to `DigestResult`.
- */
-export interface DigestJob extends DigestRequest {
-  readonly type: 'digest'
-  readonly directory: string
-  readonly tables: readonly TableRef[]
-  readonly bytesPerSecondMax: number
-}
-
 /** The tombstones and expired cells that a job has left out since its last report. */
 export interface Purged {
   readonly purged: number
@@ -186,7 +167,10 @@ export interface Purged {
   readonly purgeTimes?: Float64Array | undefined
 }
 
-/** Computes one page of a digest from `tables` and `memory`. Resolves to `DigestPageResult`. */
+/**
+ * Computes one page of a digest from `tables` and `memory`. A damaged block marks the partitions
+ * that it may hold as damaged, and the job goes on. Resolves to `DigestPageResult`.
+ */
 export interface DigestPageJob extends DigestPageRequest {
   readonly type: 'digest-page'
   readonly directory: string
@@ -227,12 +211,6 @@ export const NOTHING_PURGED = Object.freeze({ purgedMaxStamp: undefined, purged:
 
 export interface VerifyResult {
   readonly bytes: number
-  readonly damages: readonly TableDamage[]
-}
-
-export interface DigestResult {
-  /** A digest for each partition, in the order of the request. */
-  readonly digests: PartitionDigest[]
   readonly damages: readonly TableDamage[]
 }
 

@@ -7,7 +7,7 @@ import { findingOf, type TableCorruption } from '../table/damage'
 import { damagedPartitions, type PartitionRange } from '../table/damaged-partitions'
 import { PartitionSet } from '../table/partition-set'
 import type { Position } from '../table/position'
-import type { DigestJob, TableDamage, TableRef } from './job'
+import type { DigestPageJob, TableDamage, TableRef } from './job'
 import { JobPacer } from './job-pacer'
 import { MeteredDisk } from './metered-disk'
 import { openCursors } from './open-cursors'
@@ -36,7 +36,7 @@ export class PartitionWalk {
 
   /** @param others Further inputs beside the job's tables. */
   constructor(
-    job: Pick<DigestJob, 'directory' | 'tables' | 'partitions' | 'bytesPerSecondMax'>,
+    job: Pick<DigestPageJob, 'directory' | 'tables' | 'partitions' | 'bytesPerSecondMax'>,
     private readonly context: WorkerContext,
     others: readonly CellCursor[] = [],
   ) {

@@ -8,7 +8,6 @@ import { type Disk, parentOf, type WorkerContext, type WorkerMain } from '@cassi
 import { runPurgeJob } from '../delete-log/purge-job'
 import { RereadingDisk } from '../rereading-disk'
 import { revivePosition, reviveTableInfo } from '../table/table-info'
-import { runDigestJob } from './digest-job'
 import { runDigestPageJob } from './digest-page-job'
 import { runExpiryJob } from './expiry-job'
 import { runFlushJob } from './flush-job'
@@ -51,8 +50,6 @@ function dispatch(given: StoreJob, context: WorkerContext): Promise<unknown> {
       return runVerifyJob({ ...given, tables: reviveRefs(given.tables) }, context)
     case 'expiry':
       return runExpiryJob({ ...given, tables: reviveRefs(given.tables) }, context)
-    case 'digest':
-      return runDigestJob({ ...given, tables: reviveRefs(given.tables) }, context)
     case 'digest-page':
       return runDigestPageJob({ ...given, tables: reviveRefs(given.tables) }, context)
   }

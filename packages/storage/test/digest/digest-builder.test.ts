@@ -1,27 +1,20 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import { partitionOf as placedIn } from '@cassiopeia/placement'
-import { cellKey, keyHash } from '@cassiopeia/protocol'
-import { DIGEST_LEAVES, digestLeafOf, EXPIRY_MARGIN_MS, isDeadIn, rootOf } from '../../src'
-import { DigestBuilder } from '../../src/digest/digest-builder'
+import { keyHash } from '@cassiopeia/protocol'
+import { DIGEST_LEAVES, EXPIRY_MARGIN_MS } from '../../src'
+import { DigestBuilder, digestLeafOf } from '../../src/digest/digest-builder'
 import { type CellFields, makeCell } from '../support'
+import { hashOf, leavesOver } from './digest-support'
 
 const CUTOFF_MS = 1_000_000
 
-function digestOf(cells: readonly Buffer[], provenMs = 0) {
-  const builder = new DigestBuilder(CUTOFF_MS)
-  builder.begin(provenMs)
-  for (const cell of cells) builder.add(cell, 0, hashOf(cell))
-  return builder.take(0, false)
-}
-
-function hashOf(cell: Buffer): number {
-  const key = cellKey(cell, 0)
-  return keyHash(key, 0, key.length)
+function digestOf(cells: readonly Buffer[], provenMs = 0): Buffer {
+  return leavesOver(cells, CUTOFF_MS, provenMs)
 }
 
 function hex(fields: CellFields, provenMs = 0): string {
-  const { leaves } = digestOf([makeCell(fields)], provenMs)
-  return leaves === undefined ? 'none' : Buffer.from(leaves).toString('hex')
+  const leaves = digestOf([makeCell(fields)], provenMs)
+  return leaves.some(Boolean) ? leaves.toString('hex') : 'none'
 }
 
 describe('digest builder', () => {
@@ -51,37 +44,11 @@ describe('digest builder', () => {
     const live = digestOf([makeCell({ key: 'a', ms: 5, value: 'v' })])
     const dead = digestOf([makeCell({ key: 'b', ms: 5, counter: 3, tombstone: true })])
     const byClient = makeCell({ key: 'c', ms: 6, value: 'v', clientStamp: true, expiryMs: 9e12 })
-    const mixed = digestOf([makeCell({ key: 'a', ms: 5, value: 'v' }), byClient])
-    const roots = [live, dead, mixed].map(({ leaves }) =>
-      Buffer.from(rootOf(leaves!)).toString('hex'),
-    )
-    expect(roots).toMatchInlineSnapshot(`
-[
-  "c9c6b9ea679327d9",
-  "b34f0c0b2edee71c",
-  "ac292914b41a8ebe",
-]
-`)
-    expect([live, dead, mixed].map(({ leaves }) => firstLeaf(leaves!))).toMatchInlineSnapshot(`
-[
-  "115 6707b1ed03b2e238",
-  "147 c5350fd255f4411f",
-  "115 6707b1ed03b2e238",
-]
-`)
-  })
-
-  test('digest builder: no cell counts: no leaves; all leaves are zero: the root is zero', () => {
-    expect(digestOf([])).toEqual({
-      partition: 0,
-      leaves: undefined,
-      cells: 0,
-      dead: 0,
-      above: 0,
-      expiryMs: Number.POSITIVE_INFINITY,
-      damaged: false,
-    })
-    expect(rootOf(new Uint8Array(2_048))).toEqual(new Uint8Array(8))
+    expect([live, dead, digestOf([byClient])].map(firstLeaf)).toEqual([
+      '115 6707b1ed03b2e238',
+      '147 c5350fd255f4411f',
+      '162 a97a028890cb9e85',
+    ])
   })
 
   test('digest builder: any order, one after the other: the same leaves', () => {
@@ -94,34 +61,26 @@ describe('digest builder', () => {
     }
     expect(digestOf(cells)).toEqual(first)
     const builder = new DigestBuilder(CUTOFF_MS)
-    for (let time = 0; time < 2; time += 1) {
+    const [once, again] = [0, 1].map(() => {
       builder.begin(0)
       for (const cell of cells) builder.add(cell, 0, hashOf(cell))
-      expect(builder.take(0, false)).toEqual(first)
-    }
+      return builder.takeNonzero()
+    })
+    expect(again).toEqual(once)
   })
 
-  test('digest builder: one cell differs: in exactly one leaf, and in the root', () => {
+  test('digest builder: one cell differs: in exactly one leaf', () => {
     const cells = Array.from({ length: 40 }, (_, i) => makeCell({ key: `k${i}`, ms: 1 }))
-    const first = digestOf(cells).leaves!
+    const first = digestOf(cells)
     for (let i = 0; i < cells.length; i += 1) {
       const others = cells.with(i, makeCell({ key: `k${i}`, ms: 1, counter: 1 }))
-      const second = digestOf(others).leaves!
+      const second = digestOf(others)
       const differing = new Set<number>()
       first.forEach((byte, at) => {
         if (byte !== second[at]) differing.add(at >> 3)
       })
       expect([...differing]).toEqual([digestLeafOf(hashOf(cells[i]!))])
-      expect(rootOf(second)).not.toEqual(rootOf(first))
     }
-  })
-
-  test('digest builder: equal leaves at other positions: another root', () => {
-    const leaves = new Uint8Array(2_048)
-    leaves[3] = 1
-    const other = new Uint8Array(2_048)
-    other[11] = 1
-    expect(rootOf(leaves)).not.toEqual(rootOf(other))
   })
 
   test('digest builder: the fields that distinguish two versions', () => {
@@ -155,21 +114,6 @@ describe('digest builder', () => {
     expect(hex({ key: 'k', ms: 500 }, 500)).not.toBe('none')
     expect(hex({ key: 'k', ms: CUTOFF_MS })).not.toBe('none')
     expect(hex({ key: 'k', ms: CUTOFF_MS + 1 })).toBe('none')
-    const far = CUTOFF_MS + EXPIRY_MARGIN_MS
-    const cells = [
-      makeCell({ key: 'a', ms: 1, tombstone: true }),
-      makeCell({ key: 'b', ms: 9, tombstone: true }),
-      makeCell({ key: 'c', ms: 9, expiryMs: 10 }),
-      makeCell({ key: 'd', ms: 1, expiryMs: far + 70 }),
-      makeCell({ key: 'e', ms: 1, expiryMs: far + 60 }),
-      makeCell({ key: 'f', ms: CUTOFF_MS + 1, tombstone: true }),
-      makeCell({ key: 'g', ms: CUTOFF_MS + 1, expiryMs: far + 1 }),
-    ]
-    const found = digestOf(cells, 5)
-    expect(found).toMatchObject({ cells: 4, dead: 2, above: 2, expiryMs: CUTOFF_MS + 60 })
-    // This cutoff is the first at which a live cell counts as expired.
-    expect(isDeadIn(cells[4]!, 0, found.expiryMs)).toBe(true)
-    expect(isDeadIn(cells[4]!, 0, found.expiryMs - 1)).toBe(false)
   })
 })
 

@@ -1,20 +1,17 @@
 import { type Disk, KeyedRandom } from '@cassiopeia/env'
-import { CELL_STAMP_AT, cellKey, keyHash, stampMs } from '@cassiopeia/protocol'
+import { CELL_STAMP_AT, stampMs } from '@cassiopeia/protocol'
 import { amount, chooseSeed } from '../../../../test/seed'
 import {
   type CellStore,
   DIGEST_LEAVES,
   type DigestPageRequest,
-  digestLeafOf,
   entryOf,
   NEVER_PROVEN,
-  PAGE_LEAF_BYTES,
 } from '../../src'
+import { digestLeafOf } from '../../src/digest/digest-builder'
 import { tableName } from '../../src/file-names'
 import { Model, makeCell, openClient, partitionOf, simulate, type TestClient } from '../support'
-import { ALL, digestsOf, request } from './digest-support'
-
-const UNBOUNDED = { cellsMax: 1e9, bytesMax: 1e9 }
+import { ALL, addLeaves, digestsOf, hashOf, request, UNBOUNDED } from './digest-support'
 
 /** Reads all pages, and adds them up: for each partition its leaves, and its entries. */
 async function readAll(store: CellStore, first: DigestPageRequest) {
@@ -27,14 +24,7 @@ async function readAll(store: CellStore, first: DigestPageRequest) {
     damaged.push(...page.damaged)
     page.parts.forEach((part, i) => {
       const partition = next.partitions[i]!
-      const leaves = Buffer.from(part.leaves)
-      for (let at = 0; at < leaves.length; at += PAGE_LEAF_BYTES) {
-        for (const lane of [0, 4]) {
-          const to = leaves[at]! * 8 + lane
-          const sum = sums[partition]!.readUInt32BE(to) + leaves.readUInt32BE(at + 1 + lane)
-          sums[partition]!.writeUInt32BE(sum >>> 0, to)
-        }
-      }
+      addLeaves(sums[partition]!, part.leaves)
       entries[partition] += Buffer.from(part.entries).toString('hex')
     })
     const done = page.parts.length - (page.until === undefined ? 0 : 1)
@@ -53,11 +43,9 @@ async function readAll(store: CellStore, first: DigestPageRequest) {
 function expectedOf(model: Model, asked: DigestPageRequest) {
   const { scope, cutoffMs, provenMs, listedLeaves } = asked
   const msOf = (cell: Buffer) => stampMs(cell, CELL_STAMP_AT)
-  const hashOf = (cell: Buffer) => keyHash(cellKey(cell, 0), 0, cellKey(cell, 0).length)
   const counted = ALL.map((partition) =>
     model.scan(partition).filter((cell) => {
       const isProven = msOf(cell) <= provenMs[partition]!
-      if (scope === 'later') return msOf(cell) > cutoffMs
       if (scope === 'partial') return !isProven || provenMs[partition] === 0
       return true
     }),
@@ -66,12 +54,12 @@ function expectedOf(model: Model, asked: DigestPageRequest) {
     if (listedLeaves === undefined) return msOf(cell) > cutoffMs
     const leaf = digestLeafOf(hashOf(cell))
     const isWanted = (listedLeaves[partitionOf(hashOf(cell))]![leaf >> 3]! >> (leaf & 7)) & 1
-    const isHashed = digestsOf([cell], asked).some(({ cells }) => cells > 0)
+    const isHashed = digestsOf([cell], asked).some(({ leaves }) => leaves.some(Boolean))
     return isWanted === 1 && (isHashed || msOf(cell) > cutoffMs)
   }
   return {
     leaves: digestsOf(listedLeaves ? [] : counted.flat(), asked).map(({ leaves }) =>
-      Buffer.from(leaves ?? new Uint8Array(DIGEST_LEAVES * 8)).toString('hex'),
+      leaves.toString('hex'),
     ),
     entries: counted.map((cells) =>
       cells
@@ -119,7 +107,7 @@ test('digest pages: random cells in memory, in a flush and in tables: they add u
           partitions: ALL,
           cutoffMs: Math.max(0, cutoffMs),
           provenMs: ALL.map(() => Math.max(0, Math.min(cutoffMs, lowestMs + random.below(5)))),
-          scope: (['partial', 'partial', 'full', 'later'] as const)[random.below(4)]!,
+          scope: random.chance(2 / 3) ? 'partial' : 'full',
           listedLeaves: random.chance(0.3) ? ALL.map(() => Buffer.alloc(32, seed * 37)) : undefined,
           cellsMax: 1 + random.below(random.chance(0.5) ? 10 : 200),
           bytesMax: 1 + random.below(2_000),

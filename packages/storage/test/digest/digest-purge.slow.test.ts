@@ -5,7 +5,7 @@ import { byTier } from '../../../../test/tiers'
 import { EXPIRY_MARGIN_MS, NEVER_PROVEN, type TombstoneProof } from '../../src'
 import { randomOptions, writeGroup } from '../lockstep-support'
 import { Model, makeCell, openClient, PARTITIONS, simulate, type TestClient } from '../support'
-import { ALL, digestsOf, leavesOf } from './digest-support'
+import { ALL, digestsIn, digestsOf, leavesOf } from './digest-support'
 
 const PARTS = 4
 const LAST_TAG = Buffer.alloc(8, 0xff)
@@ -150,7 +150,7 @@ class Pair {
     const more = random.chance(0.5) ? 0 : random.below(50)
     const provenMs = partitions.map((partition) => proof.provenMs[partition]! + more)
     const asked = { partitions, cutoffMs, provenMs }
-    const found = clients.map(({ store }) => store.digest(asked))
+    const found = clients.map(({ store }) => digestsIn(store, asked))
     const right = digestsOf(model.cells.values(), asked)
     for (const digests of await Promise.all(found))
       expect(leavesOf(digests)).toEqual(leavesOf(right))

@@ -11,7 +11,7 @@ import {
   simulate,
   type TestClient,
 } from '../support'
-import { ALL, digestsOf, leavesOf, request } from './digest-support'
+import { ALL, digestsIn, digestsOf, leavesOf, request } from './digest-support'
 
 const CUTOFF_MS = 10_000
 
@@ -61,12 +61,11 @@ function partitionOfKey(key: string): number {
 }
 
 describe('digest', () => {
-  test('digest: an empty store, and no partitions: nothing counts', async () => {
+  test('digest: an empty store: nothing counts', async () => {
     const { sim, node } = simulate(1)
     await sim.run(async () => {
       const { store } = await openClient(node.ports)
-      expect(await store.digest(request(CUTOFF_MS))).toEqual(digestsOf([], request(CUTOFF_MS)))
-      expect(await store.digest(request(CUTOFF_MS, 0, []))).toEqual([])
+      expect(await digestsIn(store, request(CUTOFF_MS))).toEqual(digestsOf([], request(CUTOFF_MS)))
       expect(store.stats().flushes).toBe(0)
       await store.close()
     })
@@ -81,30 +80,13 @@ describe('digest', () => {
         await fill(client, model, 50)
         const late = ['late', 'later'].map((key) => makeCell({ key, ms: 2 }))
         const written = late.map((cell) => client.write(cell))
-        const digests = await client.store.digest(request(CUTOFF_MS))
+        const digests = await digestsIn(client.store, request(CUTOFF_MS))
         for (const cell of late) model.write(cell)
         expect(digests).toEqual(digestsOf(model.cells.values(), request(CUTOFF_MS)))
         await Promise.all(written)
         await client.store.close()
       })
     }
-  })
-
-  test('digest: memory has no cell of the partitions asked for: no flush', async () => {
-    const { sim, node } = simulate(1)
-    await sim.run(async () => {
-      const client = await openClient(node.ports)
-      const cell = makeCell({ key: 'k', ms: 1 })
-      await client.write(cell)
-      const own = partitionOfKey('k')
-      const others = ALL.filter((partition) => partition !== own)
-      await client.store.digest(request(CUTOFF_MS, 0, others))
-      expect(client.store.stats().flushes).toBe(0)
-      const [digest] = await client.store.digest(request(CUTOFF_MS, 0, [own]))
-      expect(digest).toMatchObject({ partition: own, cells: 1, dead: 0 })
-      expect(client.store.stats().flushes).toBe(1)
-      await client.store.close()
-    })
   })
 
   test('digest: equal before and after a compaction, and after opening again', async () => {
@@ -118,13 +100,13 @@ describe('digest', () => {
         await fill(client, model, 100 * round, round)
         await client.store.flush()
       }
-      digests.push(leavesOf(await client.store.digest(asked)))
+      digests.push(leavesOf(await digestsIn(client.store, asked)))
       await client.store.compact()
       expect(client.store.stats().tombstonesForgotten).toBeGreaterThan(0)
-      digests.push(leavesOf(await client.store.digest(asked)))
+      digests.push(leavesOf(await digestsIn(client.store, asked)))
       await client.store.close()
       client = await openClient(node.ports)
-      digests.push(leavesOf(await client.store.digest(asked)))
+      digests.push(leavesOf(await digestsIn(client.store, asked)))
       await client.store.close()
       const right = leavesOf(digestsOf(model.cells.values(), asked))
       for (const each of digests) expect(each).toEqual(right)
@@ -146,7 +128,7 @@ describe('digest', () => {
         work.push(client.write(makeCell({ key, ms: CUTOFF_MS + 1, value: Buffer.alloc(900) })))
         if (round % 7 === 3) work.push(client.store.flush())
         if (round % 9 === 5) work.push(client.store.compact())
-        const digested = client.store.digest(request(CUTOFF_MS))
+        const digested = digestsIn(client.store, request(CUTOFF_MS))
         work.push(digested.then((digests) => found.push(leavesOf(digests))))
         await sim.sleep(1)
       }
@@ -175,7 +157,7 @@ describe('digest', () => {
     await plant(sim, node, damagedPath, bytes)
     await sim.run(async () => {
       const client = await openClient(node.ports, { blockBytes: 512 })
-      const digests = await client.store.digest(request(CUTOFF_MS))
+      const digests = await digestsIn(client.store, request(CUTOFF_MS))
       const damaged = digests.filter((digest) => digest.damaged)
       expect(damaged.length).toBeGreaterThan(0)
       expect(damaged.length).toBeLessThan(3)
@@ -198,7 +180,7 @@ describe('digest', () => {
       for (const cell of failed) {
         expect(hidden).toContain(partitionOfKey(cellKey(cell, 0).toString()))
       }
-      expect(await client.store.digest(request(CUTOFF_MS))).toEqual(digests)
+      expect(await digestsIn(client.store, request(CUTOFF_MS))).toEqual(digests)
       expect(client.store.stats().damages).toHaveLength(1)
       await client.store.close()
     })
@@ -211,10 +193,10 @@ describe('digest', () => {
       await fill(client, new Model(), 20)
       await client.store.flush()
       node.disk.faults.failCall(node.disk.ioCalls + 3, 'EIO', { permanent: true })
-      const failed = client.store.digest(request(CUTOFF_MS))
+      const failed = digestsIn(client.store, request(CUTOFF_MS))
       await expect(failed).rejects.toMatchObject({ code: 'CASSIO_STORAGE' })
       node.disk.faults.clear()
-      expect(await client.store.digest(request(CUTOFF_MS))).toHaveLength(ALL.length)
+      expect(await digestsIn(client.store, request(CUTOFF_MS))).toHaveLength(ALL.length)
       await client.store.close()
     })
   })
@@ -224,10 +206,10 @@ describe('digest', () => {
     await sim.run(async () => {
       const { store } = await openClient(node.ports)
       for (const partitions of [[2, 1], [1, 1], [-1], [0, ALL.length]]) {
-        await expect(store.digest(request(1, 0, partitions))).rejects.toThrow(RangeError)
+        await expect(digestsIn(store, request(1, 0, partitions))).rejects.toThrow(RangeError)
       }
       const short = { partitions: [1, 2], cutoffMs: 1, provenMs: [0] }
-      await expect(store.digest(short)).rejects.toThrow(RangeError)
+      await expect(digestsIn(store, short)).rejects.toThrow(RangeError)
       await store.close()
     })
   })
@@ -239,7 +221,8 @@ describe('digest', () => {
         const ports = counting(node.ports)
         const client = await openClient(ports)
         await fill(client, new Model(), 100)
-        const calls = [1, 2, 3].map(() => client.store.digest(request(CUTOFF_MS)))
+        await client.store.flush()
+        const calls = [1, 2, 3].map(() => digestsIn(client.store, request(CUTOFF_MS)))
         const outcomes = Promise.allSettled(calls)
         if (waitMs > 0) await sim.sleep(waitMs)
         await client.store.close()
@@ -249,7 +232,7 @@ describe('digest', () => {
           } else expect(outcome.value).toHaveLength(ALL.length)
         }
         expect(ports.workers.alive).toBe(0)
-        const later = client.store.digest(request(CUTOFF_MS))
+        const later = digestsIn(client.store, request(CUTOFF_MS))
         await expect(later).rejects.toMatchObject({ code: 'CASSIO_CLOSED' })
       })
     }
@@ -259,16 +242,19 @@ describe('digest', () => {
     const { sim, node } = simulate(1)
     await sim.run(async () => {
       const ports = counting(node.ports)
-      const { store } = await openClient(ports)
+      const client = await openClient(ports)
+      const { store } = client
+      await fill(client, new Model(), 1)
+      await store.flush()
       const { started, alive } = ports.workers
       for (let i = 0; i < 3; i += 1) {
-        await store.digest(request(CUTOFF_MS))
+        await digestsIn(store, request(CUTOFF_MS))
         await sim.sleep(50_000)
       }
       expect(ports.workers).toMatchObject({ started: started + 1, alive: alive + 1 })
       await sim.sleep(11_000)
       expect(ports.workers).toMatchObject({ started: started + 1, alive })
-      await store.digest(request(CUTOFF_MS))
+      await digestsIn(store, request(CUTOFF_MS))
       expect(ports.workers).toMatchObject({ started: started + 2, alive: alive + 1 })
       await store.close()
       expect(ports.workers.alive).toBe(0)

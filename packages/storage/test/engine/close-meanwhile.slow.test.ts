@@ -1,6 +1,7 @@
 import { cellKey } from '@cassiopeia/protocol'
 import { byTier } from '../../../../test/tiers'
 import type { CellStore } from '../../src'
+import { digestsIn, request } from '../digest/digest-support'
 import { makeCell, openClient, simulate } from '../support'
 
 /** Operations during which the tests close the store. */
@@ -13,7 +14,7 @@ const WORKS: Record<string, (store: CellStore, attempt: number) => Promise<unkno
   sync: (store) => store.sync(),
   flush: (store) => store.flush(),
   compact: (store) => store.compact(),
-  digest: (store) => store.digest({ partitions: [0, 1], cutoffMs: 100, provenMs: [0, 0] }),
+  digest: (store) => store.flush().then(() => digestsIn(store, request(100, 0, [0, 1]))),
 }
 
 // A regression test: a snapshot that had just created its directories used the log while the store

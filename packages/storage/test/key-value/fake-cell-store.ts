@@ -12,7 +12,6 @@ import {
   reconcile,
   STAMP_BYTES,
 } from '@cassiopeia/protocol'
-import type { PartitionDigest } from '../../src/digest/digest'
 import { PageBuilder } from '../../src/engine/range/page-builder'
 import type { RangeSink, ShortRange } from '../../src/engine/range/short-range'
 import type { VerifyResult } from '../../src/jobs/job'
@@ -266,11 +265,6 @@ export class FakeCellStore implements CellStore {
   async verify(): Promise<VerifyResult> {
     this.calls.push('verify')
     return { bytes: 0, damages: [] }
-  }
-
-  async digest(): Promise<PartitionDigest[]> {
-    this.calls.push('digest')
-    return []
   }
 
   digestPage(): never {

@@ -1,7 +1,7 @@
 import { cellKey, isTombstone, keyHash } from '@cassiopeia/protocol'
 import { deepTest } from '../../../../test/tiers'
 import { openDamaged, type TableParts, tablesOf } from '../damage-world'
-import { request } from '../digest/digest-support'
+import { digestsIn, request } from '../digest/digest-support'
 import { MemoryDisk } from '../memory-disk'
 import { expectSame, Model, makeCell, PARTITIONS, partitionOf, type TestClient } from '../support'
 
@@ -50,7 +50,7 @@ async function makeWorld(
 }
 
 async function damagedDigests(client: TestClient): Promise<number[]> {
-  const digests = await client.store.digest(request(2_000_000, 0))
+  const digests = await digestsIn(client.store, request(2_000_000, 0))
   return digests.filter(({ damaged }) => damaged).map(({ partition }) => partition)
 }
 

@@ -46,7 +46,6 @@ export const SHORTCUTS = [
   'tables.row-by-key',
 
   // Repair and moves
-  'repair.cached-roots',
   'moves.copy',
   'moves.ingest',
 ] as const

@@ -7,7 +7,7 @@ import type { ClusterView } from './cluster-view'
 export type Fields = Readonly<Record<string, unknown>>
 
 /** One method of an interface between nodes. */
-export interface PeerMethod<Call, Answer> {
+export interface PeerMethod<Call> {
   /** The method's name on the wire. */
   readonly method: ControlMethod
   readonly timeoutMs: number | ((call: Call) => number)
@@ -18,18 +18,13 @@ export interface PeerMethod<Call, Answer> {
   readonly isCall?: (call: Fields) => boolean
   /** Checks another node's answer. Absent if the answer has no content. */
   readonly isAnswer?: (answer: unknown, call: Call) => boolean
-  /** For peers of an earlier release that lack this method: `answer` is used as their reply. */
-  readonly earlier?: {
-    readonly isEarlier: (peer: PeerLink | undefined) => boolean
-    readonly answer: Answer
-  }
   /** True if the method is served even if the replicas have changed since the caller's epoch. */
   readonly anyEpoch?: boolean
 }
 
 export type PeerMethods<Peer> = {
-  readonly [Name in keyof Peer]: Peer[Name] extends (call: infer Call) => Promise<infer Answer>
-    ? PeerMethod<Call, Answer>
+  readonly [Name in keyof Peer]: Peer[Name] extends (call: infer Call) => Promise<unknown>
+    ? PeerMethod<Call>
     : never
 }
 
@@ -79,7 +74,7 @@ export class PeerInterface<Peer extends object> {
         readonly view: () => ClusterView | undefined,
       ) {}
     }
-    const table = Object.entries(methods) as [string, PeerMethod<unknown, unknown>][]
+    const table = Object.entries(methods) as [string, PeerMethod<unknown>][]
     for (const [name, spec] of table) {
       const { method, anyEpoch = false } = spec
       this.names.set(method, name)
@@ -204,10 +199,9 @@ function partitionsOf({ partition, partitions = [partition!] }: Named): readonly
 async function ask(
   calls: Pick<PeerCalls, 'call'>,
   peer: PeerLink | undefined,
-  { method, timeoutMs, isAnswer, earlier }: PeerMethod<unknown, unknown>,
+  { method, timeoutMs, isAnswer }: PeerMethod<unknown>,
   call: unknown,
 ): Promise<unknown> {
-  if (earlier?.isEarlier(peer) === true) return earlier.answer
   const limitMs = typeof timeoutMs === 'number' ? timeoutMs : timeoutMs(call)
   const answer = await calls.call(peer, method, call, limitMs)
   if (isAnswer === undefined || isAnswer(answer, call)) return answer

@@ -52,12 +52,11 @@ export class CellCopier {
     keys: readonly Buffer[],
   ): Promise<void> {
     invariant(!to.includes(from), 'no replica copies to itself')
-    const { plan, watch, own } = this.context
-    const hasStreams = own.streams?.() !== undefined
+    const { plan, watch } = this.context
     if (plan.relays !== undefined) {
       for (let at = 0; at < keys.length; ) {
         const call = { epoch: plan.epoch, partition: work.partition, keys: keys.slice(at) }
-        const sent = plan.relays.send(from, to, { ...call, hasStreams })
+        const sent = plan.relays.send(from, to, { ...call, hasStreams: true })
         const { looked, cells, bytes, cut } = await blaming(from, sent)
         if (cut !== undefined) await this.stream(work, from, to, cut)
         watch.onCopied(cells, bytes)
@@ -67,7 +66,7 @@ export class CellCopier {
     }
     for (let left = keys; left.length > 0; ) {
       let { cells, looked, isCut } = await this.fetch(work, from, left, 0, WHOLE_BYTES_MAX)
-      if (isCut === true && hasStreams) {
+      if (isCut === true) {
         await this.stream(work, from, to, statementEntries(cells))
         cells = cells.filter((cell) => !isStatementCell(cell, 0))
       }
@@ -101,7 +100,7 @@ export class CellCopier {
     for (const target of to) {
       const site = plan.relays?.siteOf(target)
       const source = holders.find((each) => plan.relays?.siteOf(each) === site) ?? from
-      const copied = own.streams!()!.copy({ from: source.seat, to: target.seat }, cut)
+      const copied = own.streams!().copy({ from: source.seat, to: target.seat }, cut)
       watch.onCopied(entries.length, await blaming(target, copied, source))
       holders.push(target)
     }
@@ -158,8 +157,7 @@ export class CellCopier {
   ): Promise<readonly Buffer[]> {
     const { plan, watch, own } = this.context
     const rows = new Set(lost.filter((cell) => isStatementCell(cell, 0)))
-    const streams = own.streams?.()
-    if (streams === undefined || rows.size === 0) return lost
+    if (rows.size === 0) return lost
     const call = {
       epoch: plan.epoch,
       partition: work.partition,
@@ -168,7 +166,7 @@ export class CellCopier {
     }
     for (const [i, from] of this.context.replicasOf(work).entries()) {
       const cells = answers[i]!.cells.filter((cell) => rows.has(cell))
-      const restored = restoreStatements(streams, { from, to }, cells, call)
+      const restored = restoreStatements(own.streams!(), { from, to }, cells, call)
       watch.onCopied(cells.length, await blaming(to, restored, from))
     }
     return lost.filter((cell) => !rows.has(cell))

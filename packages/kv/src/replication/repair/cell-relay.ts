@@ -142,13 +142,13 @@ export class CellRelay implements RelayPeer {
    * members in `to`. The answer's `looked` counts these keys.
    * @throws CassioError CASSIO_OVERLOADED if a cell is not decided yet. The others are delivered.
    */
-  async send({ epoch, partition, keys, to, hasStreams }: RepairSend): Promise<RepairSent> {
+  async send({ epoch, partition, keys, to }: RepairSend): Promise<RepairSent> {
     const { store, local, decider } = this.parts
     const view = this.parts.view()
     const row = view.rowOf(partition)
     checkTargets(view, partition, to)
     const { cells: found, looked, isCut } = await this.read({ epoch, partition, keys })
-    const cut = isCut === true && hasStreams === true ? statementEntries(found) : undefined
+    const cut = isCut === true ? statementEntries(found) : undefined
     const cells = cut === undefined ? found : found.filter((cell) => !isStatementCell(cell, 0))
     const deliver = (seats: readonly number[], given: readonly Buffer[]) =>
       this.deliver(view, { epoch, partition, cells: given, to: seats, isRemote: false })

@@ -46,8 +46,7 @@ import { DEFAULT_LIMITS, type RepairLimits } from './repair-limits'
  *
  * Rejected: relying only on coordinators to forget their remembered ballots when a row changes. A
  * result that has already reached a single replica would still win. Coordinators do forget their
- * ballots too (`paxos/proposer/last-cells.ts`), because nodes of earlier releases do not take part
- * in these steps.
+ * ballots too (`paxos/proposer/last-cells.ts`).
  *
  * Locks of transactions move in the same way. The lock is stored in the cell, but only a promise
  * makes a replica refuse plain writes. So a replica that takes over a promise marks it as a lock if

@@ -5,7 +5,7 @@ import { CellCopier, CopyFailure } from './cell-copier'
 import { DigestReader, type Listing } from './digest-reader'
 import { judgeKey, type KeyVerdict } from './proof-rule'
 import type { Participant } from './repair-calls'
-import type { Comparison, RepairContext, Work } from './repair-context'
+import type { RepairContext, Work } from './repair-context'
 
 /** A copy sends a batch of cells between replicas. At most this many copies run at a time. */
 const COPIES_MAX = 8
@@ -25,8 +25,7 @@ interface Copy {
 }
 
 /**
- * Compares replicas by digests that are read page by page; used from `FeatureLevel.partialRepair`
- * on. It applies `proof-rule.ts` to each key:
+ * Compares replicas by digests that are read page by page. It applies `proof-rule.ts` to each key:
  *
  * 1. `compare` reads the replicas' digests. A digest hashes the cells up to the repair cutoff into
  *    leaves, and lists the keys that have a later cell. A key that only some replicas have listed
@@ -35,7 +34,7 @@ interface Copy {
  *    those leaves. It copies the cells that differ. If they differ only because their keys were
  *    overwritten during the comparison, the partition counts as equal.
  */
-export class PagedComparison implements Comparison {
+export class PagedComparison {
   private readonly copier: CellCopier
   /** The partitions that may differ, each with a bitmap of its differing leaves. */
   private readonly differing = new Map<Work, Buffer>()
@@ -47,6 +46,7 @@ export class PagedComparison implements Comparison {
     this.copier = new CellCopier(context)
   }
 
+  /** Compares digests. @returns the partitions that may differ. */
   async compare(works: readonly Work[]): Promise<Work[]> {
     const { context, differing } = this
     for (const work of works) work.isCopied = false
@@ -69,6 +69,7 @@ export class PagedComparison implements Comparison {
     return works.filter((work) => differing.has(work) || work.isCopied)
   }
 
+  /** Copies what `compare` has found. Sets `isCopied` on partitions that must be compared again. */
   mend(): Promise<void> {
     const { context, differing } = this
     const reader = new DigestReader(context, [...differing.keys()], this.scope, differing)

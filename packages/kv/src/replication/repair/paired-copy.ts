@@ -1,18 +1,16 @@
 import { forEachLimited } from '@cassiopeia/env'
-import { compareRanges, invariant } from '@cassiopeia/protocol'
-import { DIGEST_BYTES, DIGEST_LEAVES, entryKey, splitEntries } from '@cassiopeia/storage'
+import { entryKey, splitEntries } from '@cassiopeia/storage'
 import { CellCopier } from './cell-copier'
 import { compareEntries, type Difference } from './entries'
-import type { Participant, RepairPeer } from './repair-calls'
+import { ALL_LEAVES, type Participant, type RepairPeer } from './repair-calls'
 import type { RepairContext, Work } from './repair-context'
 
 /** The most partitions that are copied concurrently. */
 const COPIES_MAX = 8
-const ALL_LEAVES = Buffer.alloc(DIGEST_LEAVES / 8, 0xff)
 
 /**
  * Compares this node with each other replica in turn, key by key, and copies what differs. This
- * class is used when a partition moves, and for repair below `FeatureLevel.partialRepair`.
+ * class is used when a partition moves.
  */
 export class PairedCopy {
   private readonly copier: CellCopier
@@ -21,16 +19,14 @@ export class PairedCopy {
     this.copier = new CellCopier(context)
   }
 
-  async copyAll(differing: ReadonlyMap<Work, readonly Participant[]>): Promise<void> {
-    const waiting = [...differing].reverse().values()
-    const errors = await forEachLimited(waiting, COPIES_MAX, (next) => this.copyOne(...next))
+  async copyAll(works: readonly Work[]): Promise<void> {
+    const waiting = works.toReversed().values()
+    const errors = await forEachLimited(waiting, COPIES_MAX, (work) => this.copyOne(work))
     if (errors.length > 0) throw errors[0]
   }
 
-  private async copyOne(work: Work, from: readonly Participant[]): Promise<void> {
-    work.isCopied = true
-    for (const other of from) {
-      invariant(work.others.includes(other), 'cells are copied only between participants')
+  private async copyOne(work: Work): Promise<void> {
+    for (const other of work.others) {
       try {
         await this.copy(work, other)
       } catch (error) {
@@ -44,16 +40,12 @@ export class PairedCopy {
   private async copy(work: Work, other: Participant): Promise<void> {
     const { epoch } = this.context.plan
     const { partition, provenMs } = work
-    const call = { epoch, partition, ...this.context.limits, provenMs }
-    const leaves = this.context.plan.isMove
-      ? ALL_LEAVES
-      : differingLeaves(await this.context.own.peer.leaves(call), await other.peer.leaves(call))
-    if (leaves === undefined) return
+    const call = { epoch, partition, ...this.context.limits, provenMs, leaves: ALL_LEAVES }
     let afterKey: Buffer | undefined
     do {
       const cursor = afterKey === undefined ? {} : { afterKey }
-      const theirs = await other.peer.list({ ...call, leaves, ...cursor })
-      const mine = await this.listOwn({ ...call, leaves, ...cursor }, theirs.until)
+      const theirs = await other.peer.list({ ...call, ...cursor })
+      const mine = await this.listOwn({ ...call, ...cursor }, theirs.until)
       const entries = splitEntries(theirs.entries).filter((entry) => !isAfter(entry, mine.until))
       this.context.watch.onCompared?.(mine.entries.length + entries.length)
       const differences = compareEntries(mine.entries, entries)
@@ -101,17 +93,4 @@ export class PairedCopy {
 
 function isAfter(entry: Buffer, until: Buffer | undefined): boolean {
   return until !== undefined && Buffer.compare(entryKey(entry), until) > 0
-}
-
-/** Compares the leaves of two hash trees. @returns a bit mask, or undefined if all are equal. */
-function differingLeaves(a: Buffer, b: Buffer): Buffer | undefined {
-  const bits = Buffer.alloc(DIGEST_LEAVES / 8)
-  let any = false
-  for (let leaf = 0; leaf < DIGEST_LEAVES; leaf += 1) {
-    const at = leaf * DIGEST_BYTES
-    if (compareRanges(a, at, at + DIGEST_BYTES, b, at, at + DIGEST_BYTES) === 0) continue
-    bits[leaf >>> 3]! |= 1 << (leaf & 7)
-    any = true
-  }
-  return any ? bits : undefined
 }

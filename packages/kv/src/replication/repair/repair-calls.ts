@@ -8,10 +8,7 @@ import {
   type RepairBegun,
   type RepairCells,
   type RepairCommit,
-  type RepairDigested,
-  type RepairDigests,
   type RepairFetch,
-  type RepairLeaves,
   type RepairList,
   type RepairListed,
   type RepairMark,
@@ -23,27 +20,20 @@ import {
   type RepairPromised,
   type RepairPromises,
   type RepairRestore,
-  type RepairSummed,
-  type RepairSums,
   STAMP_BYTES,
   STAMP_MS_MAX,
 } from '@cassiopeia/protocol'
-import { DIGEST_BYTES, DIGEST_LEAVES, PAGE_LEAF_BYTES } from '@cassiopeia/storage'
-import type { PeerLink } from '../../base/transport/peer-link'
+import { DIGEST_LEAVES, PAGE_LEAF_BYTES } from '@cassiopeia/storage'
 import { type Fields, fieldsOf, PeerInterface } from '../../cluster/topology/peer-interface'
 import type { Streams } from '../replica/streams'
 
 /** The timeout of calls that are answered from memory, or after one write. */
 const QUICK_MS = 10_000
-/** The timeout of calls that hash whole partitions. A slow answer makes the next call smaller. */
+/** The timeout of calls that hash a page of a digest. */
 const DIGEST_MS = 30_000
 
-/**
- * Whether the peer's release cannot move Paxos promises along with a partition. False for a peer
- * that is not connected, because it may be upgraded before it connects again.
- */
-const lacksPromises = (peer: PeerLink | undefined): boolean =>
-  peer?.open === true && !peer.movesPromises
+/** The value of `RepairList.leaves`. */
+export const ALL_LEAVES = Buffer.alloc(DIGEST_LEAVES / 8, 0xff)
 
 /** The calls by which replicas compare partitions. */
 export const REPAIR = new PeerInterface<RepairPeer>(
@@ -53,7 +43,7 @@ export const REPAIR = new PeerInterface<RepairPeer>(
       timeoutMs: QUICK_MS,
       isCall: (call) => hasValidTimeLimits(call) && isRising(call),
       isAnswer: (answer, { partitions }) => {
-        const { generation, provenMs, fullDue = [], salvaged = [] } = fieldsOf<RepairBegun>(answer)
+        const { generation, provenMs, fullDue, salvaged = [] } = fieldsOf<RepairBegun>(answer)
         return (
           Number.isSafeInteger(generation) &&
           isNumbers(provenMs, partitions.length) &&
@@ -62,36 +52,17 @@ export const REPAIR = new PeerInterface<RepairPeer>(
         )
       },
     },
-    digests: {
-      method: 'repair-digests',
-      timeoutMs: DIGEST_MS,
-      isCall: (call) => hasValidTimeLimits(call) && isRising(call) && hasProofs(call),
-      isAnswer: (answer, { partitions }) => {
-        const { roots, damaged } = fieldsOf<RepairDigested>(answer)
-        return isBytes(roots, partitions.length * DIGEST_BYTES) && isNumbers(damaged)
-      },
-    },
     page: {
       method: 'repair-page',
       timeoutMs: DIGEST_MS,
       isCall: isPageCall,
       isAnswer: isPage,
     },
-    leaves: {
-      method: 'repair-leaves',
-      timeoutMs: DIGEST_MS,
-      isCall: (call) => hasValidTimeLimits(call) && isMs(call.cutoffMs) && isMs(call.provenMs),
-      isAnswer: (answer) => isBytes(answer, DIGEST_LEAVES * DIGEST_BYTES),
-    },
     list: {
       method: 'repair-list',
       timeoutMs: QUICK_MS,
       isCall: (call) =>
-        hasValidTimeLimits(call) &&
-        isMs(call.cutoffMs) &&
-        isMs(call.provenMs) &&
-        isBytes(call.leaves, DIGEST_LEAVES / 8) &&
-        hasCursor(call),
+        hasValidTimeLimits(call) && isMs(call.cutoffMs) && isMs(call.provenMs) && hasCursor(call),
       isAnswer: (answer) => {
         const { entries, until } = fieldsOf<RepairListed>(answer)
         return isBytes(entries) && (until === undefined || isBytes(until))
@@ -144,18 +115,11 @@ export const REPAIR = new PeerInterface<RepairPeer>(
       timeoutMs: QUICK_MS,
       isCall: (call) => hasValidTimeLimits(call) && isRising(call) && hasCursor(call),
       isAnswer: (answer) => isListOf(fieldsOf<RepairPromised>(answer).promises, isPromise),
-      earlier: { isEarlier: lacksPromises, answer: { promises: [] } },
     },
     promise: {
       method: 'repair-promise',
       timeoutMs: QUICK_MS,
       isCall: (call) => hasValidTimeLimits(call) && isListOf(call.promises, isPromise),
-      earlier: { isEarlier: lacksPromises, answer: undefined },
-    },
-    sums: {
-      method: 'repair-sums',
-      timeoutMs: DIGEST_MS,
-      isCall: (call) => hasValidTimeLimits(call) && isRising(call),
     },
   },
   'the repair request is malformed',
@@ -165,7 +129,7 @@ function isPageCall(call: Fields): boolean {
   const { scope, cutoffMs, partitions, listedLeaves } = call
   if (!(hasValidTimeLimits(call) && isMs(cutoffMs) && isRising(call) && hasProofs(call)))
     return false
-  if (!hasCursor(call) || !['full', 'partial', 'later'].includes(scope as string)) return false
+  if (!hasCursor(call) || !(scope === 'full' || scope === 'partial')) return false
   if (call.isSalvage !== undefined && scope !== 'partial') return false
   const isMask = (each: unknown): each is Buffer => isBytes(each, DIGEST_LEAVES / 8)
   return (
@@ -240,9 +204,7 @@ function isNumbers(value: unknown, length?: number): boolean {
 /** The calls that a comparison makes to a node, local or remote. Failed calls throw CassioError. */
 export interface RepairPeer {
   begin(call: RepairBegin): Promise<RepairBegun>
-  digests(call: RepairDigests): Promise<RepairDigested>
   page(call: RepairPage): Promise<RepairPaged>
-  leaves(call: RepairLeaves): Promise<Buffer>
   list(call: RepairList): Promise<RepairListed>
   fetch(call: RepairFetch): Promise<RepairCells>
   apply(call: RepairApply): Promise<RepairApplied>
@@ -254,11 +216,6 @@ export interface RepairPeer {
   promises(call: RepairPromises): Promise<RepairPromised>
   /** Makes the node promise the same ballots. They are durable when it answers. */
   promise(call: RepairPromise): Promise<void>
-  /**
-   * The root hashes of the partitions' current cells, without a cutoff. Only releases up to 0.4.0
-   * ask for sums.
-   */
-  sums(call: RepairSums): Promise<RepairSummed>
 }
 
 /** A replica that takes part in a comparison. */
@@ -267,8 +224,6 @@ export interface Participant {
   readonly peer: RepairPeer
   /** The member's index in the cluster map. Absent for this node. */
   readonly seat?: number
-  /** Set only for this node. Returns undefined below `FeatureLevel.wholeRepairs`. */
-  readonly streams?: () => Streams | undefined
-  /** Set for an earlier release, which checks expiry at the time `cutoffMs`, not at `judgedMs`. */
-  readonly judgesByCutoff?: boolean
+  /** Set only for this node. */
+  readonly streams?: () => Streams
 }

@@ -18,14 +18,6 @@ export interface Work {
   salvaged?: Participant
 }
 
-/** A way to find the differences between replicas, and to remove them. */
-export interface Comparison {
-  /** Compares digests. @returns the partitions that may differ. */
-  compare(works: readonly Work[]): Promise<Work[]>
-  /** Copies what `compare` has found. Sets `isCopied` on partitions that must be compared again. */
-  mend(): Promise<void>
-}
-
 export const DAMAGED = 'a damaged block lies in the partition'
 
 /**
@@ -46,11 +38,7 @@ export class RepairContext {
   ) {
     checkPlan(plan, own)
     const { cutoffMs, judgedMs } = plan
-    // A replica of an earlier release ignores `judgedMs` and judges expiry by the cutoff. Its
-    // digest would omit values that are live on the other replicas, and the session would conclude
-    // that these values have expired. So if such a replica takes part, no replica gets `judgedMs`.
-    const isKnown = () => plan.others.flat().every(({ judgesByCutoff }) => judgesByCutoff !== true)
-    this.limits = judgedMs !== undefined && isKnown() ? { cutoffMs, judgedMs } : { cutoffMs }
+    this.limits = judgedMs === undefined ? { cutoffMs } : { cutoffMs, judgedMs }
   }
 
   /** The participants that hold a partition, beginning with this node. */

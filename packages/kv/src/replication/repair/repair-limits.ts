@@ -15,8 +15,6 @@ export interface RepairLimits {
   readonly examinedCells: number
   /** Keys that a thread hashes for one page of a digest. This takes some tenths of a second. */
   readonly pageCells: number
-  /** Partitions whose leaf hashes (2 KiB per partition) are cached: one or two sessions' worth. */
-  readonly cachedLeaves: number
   /** The largest tail of a CQL partition that is kept in memory. Larger ones are streamed. */
   readonly wholeBytes: number
   /** Bytes in one page of such a stream. */
@@ -32,7 +30,6 @@ export function repairLimits(ports: Pick<Ports, 'tuning'>): RepairLimits {
     messageKeys: tuning.threshold('repair.message-keys', 1_024, 1),
     examinedCells: tuning.threshold('repair.examined-cells', 20_000, 1),
     pageCells: tuning.threshold('repair.page-cells', 250_000, 1),
-    cachedLeaves: tuning.threshold('repair.cached-leaves', 512, 1),
     wholeBytes: tuning.threshold('repair.whole-bytes', WHOLE_BYTES_MAX, 1),
     streamBytes: tuning.threshold('repair.stream-bytes', 1024 * 1024, 256),
   }

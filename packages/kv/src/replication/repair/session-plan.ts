@@ -25,16 +25,15 @@ export interface SessionPlan {
   /**
    * Set if a node is becoming a replica of these partitions. Every cell that one participant has is
    * copied to the others once, even if it is proven. Nothing becomes proven, and no repair cutoff
-   * rises. The session then compares key by key, because digests leave out the newest cells, and
-   * would make every replica flush its memtables. If `paged` is set, it uses digests after all,
-   * which costs less between datacenters.
+   * rises. The session then compares key by key, unless `paged` is set: digests cost less between
+   * datacenters.
    */
   readonly isMove?: boolean
   /** Runs before a move's copy if a participant is incomplete: see `streaming/refill.ts`. */
   readonly refill?: (partition: number) => Promise<void>
   /**
-   * Present from `FeatureLevel.partialRepair` on. Digests then come in pages. They skip the cells
-   * that are already proven, unless a replica or `isFullDue` asks for a full comparison.
+   * Absent only for a move that compares key by key. Digests skip the cells that are already
+   * proven, unless a replica or `isFullDue` asks for a full comparison.
    */
   readonly paged?: { isFullDue(partition: number, provenMs: number): boolean } | undefined
   /** See `RepairCommit.isRoutine`. */

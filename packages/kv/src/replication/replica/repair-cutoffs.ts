@@ -39,8 +39,8 @@ export type CutoffVerdict = (typeof CutoffVerdict)[keyof typeof CutoffVerdict]
  */
 export class RepairCutoffs {
   /**
-   * Counts the cells that were written to each partition. A digest is outdated when this count has
-   * changed.
+   * Counts the cells that were written to each partition. What was learned by reading a
+   * partition is outdated when this count has changed.
    */
   arrivals: Uint32Array
   /** The highest repair cutoff that any partition has had. */

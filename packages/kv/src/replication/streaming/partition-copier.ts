@@ -141,7 +141,7 @@ export class PartitionCopier {
         : await calls.call(peer, 'page', request, timeoutMs)
       const page = parsePageAnswer(answer, request)
       const { until } = page
-      const cut = until?.isCut === true && this.ports.own.streams?.() ? until : undefined
+      const cut = until?.isCut === true ? until : undefined
       const isLarge = staged.bytes + page.cells.length >= this.stagedBytesMin
       const isStaged = this.ingests && isLarge && !view.hasDatacenters
       await this.write(left, page, cut?.afterKey, refused, isStaged ? staged : undefined)

@@ -53,7 +53,7 @@ export class PartitionOpener {
     await store.sync()
     await store.drop(partitions)
     local.promises.forget(new Set(partitions))
-    // Invalidates the cached digests.
+    // Outdates what is known about the partitions' cells.
     for (const partition of partitions) local.cutoffs.arrivals[partition]! += 1
     for (const task of leaving) this.finish(task)
     const left = leaving.filter(({ isFromStart }) => !isFromStart).length

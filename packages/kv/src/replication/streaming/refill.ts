@@ -1,16 +1,16 @@
 import { CELL_STAMP_AT, cellKey, STAMP_MS_MAX, stampMs, totalLength } from '@cassiopeia/protocol'
-import { DIGEST_LEAVES, entryKey, splitEntries } from '@cassiopeia/storage'
+import { entryKey, splitEntries } from '@cassiopeia/storage'
 import { leaverForDamage } from '../../cluster/members/rebalance/damaged-replicas'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { type LostStatements, restoreStatements } from '../repair/lost-statements'
-import type { RepairPeer } from '../repair/repair-calls'
+import { ALL_LEAVES, type RepairPeer } from '../repair/repair-calls'
 import { cellsByKey, covers } from '../replica/read-cell'
 import { isStatementCell } from '../statement-copies/whole-rule'
 import type { DamageSurvey } from './damage-survey'
 import type { MoverPorts } from './mover-ports'
 
 const ALL_CELLS = {
-  leaves: Buffer.alloc(DIGEST_LEAVES / 8, 0xff),
+  leaves: ALL_LEAVES,
   provenMs: 0,
   cutoffMs: STAMP_MS_MAX - 1,
 }
@@ -32,7 +32,7 @@ export class Refill {
   constructor(
     private readonly view: ClusterView,
     partition: number,
-    private readonly ports: Pick<MoverPorts, 'own' | 'participant' | 'limits'>,
+    private readonly ports: Pick<MoverPorts, 'streams' | 'participant' | 'limits'>,
     private readonly onCopied: (bytes: number) => void,
   ) {
     this.call = { epoch: view.map.epoch, partition }
@@ -88,12 +88,10 @@ export class Refill {
     cells: Buffer[],
     call: LostStatements,
   ): Promise<Buffer[]> {
-    const { own, participant } = this.ports
-    const streams = own.streams?.()
-    if (streams === undefined) return cells
+    const { streams, participant } = this.ports
     const route = { from: participant(this.view, from), to: participant(this.view, to) }
     const rows = cells.filter((cell) => isStatementCell(cell, 0))
-    this.onCopied(await restoreStatements(streams, route, rows, call))
+    this.onCopied(await restoreStatements(streams(), route, rows, call))
     return cells.filter((cell) => !isStatementCell(cell, 0))
   }
 

@@ -7,11 +7,11 @@ import {
   isConsistencyCode,
   MESSAGE_HEADER_BYTES,
   MessageType,
+  REQUEST_TRACES_MAX,
   ReplicaRequest,
   Request,
   readUint32,
   type TraceContext,
-  REQUEST_TRACES_MAX,
 } from '@cassiopeia/protocol'
 import type { LinkTraces } from '../../base/telemetry/tracing'
 import type { LinkOwner } from '../../base/transport/link'

@@ -8,12 +8,12 @@ import { REPAIR } from '../../../src/replication/repair/repair-calls'
 import { WATCH_PEERS } from '../../../src/replication/watch/watch-calls'
 
 const SEED = chooseSeed()
-const LINK = { name: 'a:1', open: true, movesPromises: true, takesDifferences: true }
+const LINK = { name: 'a:1', open: true }
 const LATEST = LINK as unknown as PeerLink
 
 const REPAIR_METHODS = [
-  ...['begin', 'digests', 'leaves', 'list', 'fetch', 'apply', 'prepare', 'commit', 'mark'],
-  ...['promises', 'promise', 'sums'],
+  ...['begin', 'list', 'fetch', 'apply', 'prepare', 'commit', 'mark'],
+  ...['promises', 'promise'],
 ]
 const INTERFACES = [
   ['repair', REPAIR, REPAIR_METHODS],

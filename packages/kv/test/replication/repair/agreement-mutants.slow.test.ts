@@ -2,14 +2,12 @@ import { cellWithoutValue, type RepairBegin, WriteMode } from '@cassiopeia/proto
 import type { DigestPageRequest } from '@cassiopeia/storage'
 import { DigestBuilder } from '../../../../storage/src/digest/digest-builder'
 import { PageBuilder } from '../../../../storage/src/digest/page-builder'
-import { WholeComparison } from '../../../src/replication/repair/compat/whole-comparison'
 import {
   type LocalRepairParts,
   LocalRepairPeer,
 } from '../../../src/replication/repair/local-repair-peer'
-import { PairedCopy } from '../../../src/replication/repair/paired-copy'
-import type { Participant } from '../../../src/replication/repair/repair-calls'
-import { RepairContext, type Work } from '../../../src/replication/repair/repair-context'
+import { PagedComparison } from '../../../src/replication/repair/paged-comparison'
+import { RepairContext } from '../../../src/replication/repair/repair-context'
 import { RepairState } from '../../../src/replication/repair/repair-state'
 import { CutoffVerdict, RepairCutoffs } from '../../../src/replication/replica/repair-cutoffs'
 import { AgreementWorld, type Kind } from './agreement-world'
@@ -20,16 +18,12 @@ const SEEDS_MAX = 150
 
 /** Bugs in these methods show only in sessions of one kind. */
 const KINDS: Readonly<Record<string, readonly Kind[]>> = {
-  copyAll: ['whole'],
-  copyLater: ['whole'],
   list: ['partial'],
   take: ['partial'],
 }
 
 /** The search for a bug in these methods begins at a seed that has found it, and wraps around. */
 const FIRST_SEEDS: Readonly<Record<string, number>> = {
-  copyAll: 23,
-  copyLater: 31,
   encode: 12,
   prepare: 5,
   sync: 20,
@@ -54,13 +48,9 @@ function ignoring(ignored: WriteMode) {
 const MUTANTS: readonly (readonly [string, object, string, (original: never) => unknown])[] = [
   [
     'what was copied is proven without comparing it again',
-    PairedCopy.prototype,
-    'copyAll',
-    (copyAll: PairedCopy['copyAll']) =>
-      async function (this: PairedCopy, differing: Map<Work, Participant[]>) {
-        await copyAll.call(this, differing)
-        for (const work of differing.keys()) work.isCopied = false
-      },
+    PagedComparison.prototype,
+    'onDiffered',
+    () => () => undefined,
   ],
   [
     'keys with a cell above the cutoff are left out, and not listed',
@@ -70,12 +60,6 @@ const MUTANTS: readonly (readonly [string, object, string, (original: never) => 
       function (this: { request: DigestPageRequest }, cell: Buffer, at: number) {
         if (this.request.scope !== 'partial' || this.request.listedLeaves) list.call(this, cell, at)
       },
-  ],
-  [
-    'whole digests prove a partition without the keys above the cutoff',
-    WholeComparison.prototype,
-    'copyLater',
-    () => () => Promise.resolve(),
   ],
   [
     'a digest begins at the last repair cutoff instead of the proof',

@@ -15,7 +15,6 @@ import {
 import type { Stamper } from '../../../src/base/clock/stamper'
 import { Counters } from '../../../src/base/common/counters'
 import { LocalRepairPeer } from '../../../src/replication/repair/local-repair-peer'
-import { PartitionDigests } from '../../../src/replication/repair/partition-digests'
 import type { Participant, RepairPeer } from '../../../src/replication/repair/repair-calls'
 import { DEFAULT_LIMITS, type RepairLimits } from '../../../src/replication/repair/repair-limits'
 import { RepairSession } from '../../../src/replication/repair/repair-session'
@@ -85,7 +84,6 @@ class Replica {
       store: store,
       local: this.local,
       state,
-      digests: new PartitionDigests(store, cutoffs),
       notifier: { moved: () => {} },
       stamper: {
         isTooFarAhead: () => false,
@@ -131,11 +129,10 @@ class Replica {
   }
 }
 
-/** 'whole': as below `FeatureLevel.partialRepair`. */
-export type Kind = 'whole' | 'partial' | 'full'
+export type Kind = 'partial' | 'full'
 
-/** The kinds of sessions in a run. In the last, the level seems to rise and fall at any moment. */
-const MIXES: readonly (readonly Kind[])[] = [['partial'], ['whole'], ['partial', 'full', 'whole']]
+/** The kinds of sessions in a run. */
+const MIXES: readonly (readonly Kind[])[] = [['partial'], ['full'], ['partial', 'full']]
 
 /**
  * Three replicas of one partition, writes that come late, hints that come later, reads that
@@ -329,7 +326,7 @@ export class AgreementWorld {
       others: [others.map((other) => this.participant(other, isAlive, steady))],
       complete: true,
       cutoffMs: this.wallMs - LAG_MS,
-      paged: kind === 'whole' ? undefined : { isFullDue: () => kind === 'full' },
+      paged: { isFullDue: () => kind === 'full' },
     }
     const own = this.participant(leader, isAlive, true)
     const watch = { onDiffered: () => {}, onCopied: () => {} }
@@ -353,26 +350,14 @@ export class AgreementWorld {
       }
       const { death, peer: answering } = replica
       if (answering === undefined) throw new CassioError('CASSIO_CONNECTION', 'down')
-      const isDigest = name === 'page' || name === 'digests'
-      if (isDigest && !this.over && this.random.chance(0.05)) this.overwriteAt(replica)
+      if (name === 'page' && !this.over && this.random.chance(0.05)) this.overwriteAt(replica)
       const method = answering[name] as (params: never) => Promise<unknown>
       const answer = await Promise.race([method.call(answering, params), death])
       await Promise.race([this.sleep(this.random.below(steady ? 3 : 8)), death])
       lose(0.01)
       return answer
     }
-    const methods = [
-      'begin',
-      'digests',
-      'page',
-      'restore',
-      'leaves',
-      'list',
-      'fetch',
-      'apply',
-      'prepare',
-      'commit',
-    ] as const
+    const methods = ['begin', 'page', 'restore', 'fetch', 'apply', 'prepare', 'commit'] as const
     const peer = Object.fromEntries(
       methods.map((method) => [method, (params: never) => call(method, params)]),
     )

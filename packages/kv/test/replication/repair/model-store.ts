@@ -11,15 +11,7 @@ import {
   reconcile,
   stampMs,
 } from '@cassiopeia/protocol'
-import {
-  type CellStore,
-  type DigestPage,
-  type DigestPageRequest,
-  type DigestRequest,
-  type PartitionDigest,
-  Visit,
-} from '@cassiopeia/storage'
-import { DigestBuilder } from '../../../../storage/src/digest/digest-builder'
+import { type CellStore, type DigestPage, type DigestPageRequest, Visit } from '@cassiopeia/storage'
 import { PageBuilder } from '../../../../storage/src/digest/page-builder'
 
 /** Of the partitions that its keys are in. */
@@ -30,7 +22,7 @@ type Write = Parameters<CellStore['write']>
 /** What repair and transactions need of a store. */
 type Modelled = Pick<
   CellStore,
-  'write' | 'read' | 'scanRange' | 'sync' | 'isPending' | 'settled' | 'digest' | 'digestPage'
+  'write' | 'read' | 'scanRange' | 'sync' | 'isPending' | 'settled' | 'digestPage'
 >
 
 /** What a store promises, of one partition and as slow as may be. What is visible is durable. */
@@ -96,17 +88,6 @@ export class ModelStore implements Modelled {
 
   settled(): Promise<void> {
     return this.sync()
-  }
-
-  async digest(request: DigestRequest): Promise<PartitionDigest[]> {
-    const { partitions, cutoffMs, judgedMs, provenMs } = request
-    await this.sleep(this.delayMs())
-    const builder = new DigestBuilder(cutoffMs, judgedMs)
-    return partitions.map((partition, i) => {
-      builder.begin(provenMs[i]!)
-      for (const cell of this.cells.values()) builder.add(cell, 0, hashOf(cell))
-      return builder.take(partition, false)
-    })
   }
 
   async digestPage(request: DigestPageRequest): Promise<DigestPage> {

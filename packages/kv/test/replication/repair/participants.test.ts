@@ -9,6 +9,5 @@ test('repair: a member is not connected yet: this node does not compare with its
     RepairService.prototype.participant.call({ parts, ownSide } as never, view as never, member)
   expect(participant(0)).toBe(ownSide)
   const call = participant(1).peer.begin({ epoch: 1, partitions: [1], cutoffMs: 0 })
-  expect(participant(1).judgesByCutoff).toBe(true)
   await expect(call).rejects.toMatchObject({ code: 'CASSIO_CONNECTION' })
 })

@@ -3,7 +3,7 @@ import { testSeeds } from '../../../../../test/seed'
 import { byTier } from '../../../../../test/tiers'
 import { NEVER_PROVEN, PROVEN_ALONE } from '../../../src'
 import { testPoints } from '../../crash-points'
-import { digestsOf, leavesOf, request } from '../../digest/digest-support'
+import { digestsIn, digestsOf, leavesOf, request } from '../../digest/digest-support'
 import {
   expectSame,
   Model,
@@ -109,7 +109,7 @@ describe('rewrite', () => {
           await writer.overwrite(60 + random.below(120))
           if (random.chance(0.5)) await sim.sleep(random.below(3))
           const asked = request(MS * 100)
-          const digests = await client.store.digest(asked)
+          const digests = await digestsIn(client.store, asked)
           expect(leavesOf(digests)).toEqual(leavesOf(digestsOf(model.cells.values(), asked)))
         }
         await client.store.close()

@@ -2,31 +2,45 @@ import { KeyedRandom } from '@cassiopeia/env'
 import { keyHash } from '@cassiopeia/protocol'
 import { testSeeds } from '../../../../test/seed'
 import { deepTest } from '../../../../test/tiers'
-import { DigestBuilder } from '../../src/digest/digest-builder'
-import type { DigestJob, DigestResult, TableRef } from '../../src/jobs/job'
+import type { DigestPageRequest } from '../../src'
+import type { DigestPageResult, TableDamage, TableRef } from '../../src/jobs/job'
 import { BlockReader } from '../../src/table/block'
 import { OpenedBlock, openTableFile, readIndex } from '../../src/table/table-file'
+import { digestsIn, leavesOver, request } from '../digest/digest-support'
 import { makeCell } from '../support'
 import { DIRECTORY, type Entry, entry, JobWorld, newestOf, TableKind, tablePath } from './job-world'
 
 const CUTOFF_MS = 1_000
 
-function job(tables: readonly TableRef[], partitions: readonly number[]): DigestJob {
-  const provenMs = partitions.map(() => 0)
-  const asked = { partitions, cutoffMs: CUTOFF_MS, provenMs }
-  return { type: 'digest', directory: DIRECTORY, tables, bytesPerSecondMax: 0, ...asked }
+/** Runs a job for each page of a full digest. */
+async function digest(
+  world: JobWorld,
+  tables: readonly TableRef[],
+  partitions: number[],
+  bytesPerSecondMax = 0,
+) {
+  const memory = { bytes: new Uint8Array(0), partitions: new Uint32Array(0) }
+  const job = {
+    type: 'digest-page',
+    directory: DIRECTORY,
+    tables,
+    memory,
+    bytesPerSecondMax,
+  } as const
+  const damages: TableDamage[] = []
+  const digestPage = async (asked: DigestPageRequest) => {
+    const result = await world.run<DigestPageResult>({ ...asked, ...job })
+    damages.push(...result.damages)
+    return result.page
+  }
+  return { digests: await digestsIn({ digestPage }, request(CUTOFF_MS, 0, partitions)), damages }
 }
 
 function expected(lists: readonly (readonly Entry[])[], partitions: readonly number[]) {
   const newest = [...newestOf(lists).values()]
   return partitions.map((partition) => {
-    const builder = new DigestBuilder(CUTOFF_MS)
-    builder.begin(0)
-    for (const each of newest) {
-      if (each.partition !== partition) continue
-      builder.add(each.cell, 0, keyHash(each.key, 0, each.key.length))
-    }
-    return builder.take(partition, false)
+    const cells = newest.filter((each) => each.partition === partition).map(({ cell }) => cell)
+    return { partition, leaves: leavesOver(cells, CUTOFF_MS, 0), damaged: false }
   })
 }
 
@@ -98,7 +112,7 @@ describe('digest job', () => {
       }
       const share = random.below(101) / 100
       const asked = range(0, partitions + 3).filter(() => random.chance(share))
-      const { digests, damages } = await world.run<DigestResult>(job(tables, asked))
+      const { digests, damages } = await digest(world, tables, asked)
       expect(digests).toEqual(expected(lists, asked))
       expect(damages).toEqual([])
     })
@@ -110,13 +124,13 @@ describe('digest job', () => {
       const cells = [3, 700, 1_000].flatMap((partition) => values(partition, 5, 20))
       const table = await world.writeTable(TableKind.data, cells)
       const before = world.node.disk.ioCalls
-      await world.run<DigestResult>(job([table], [3, 700, 1_000]))
+      await digest(world, [table], [3, 700, 1_000])
       const callsOfThree = world.node.disk.ioCalls - before
-      const { digests } = await world.run<DigestResult>(job([table], range(0, 1_024)))
+      const { digests } = await digest(world, [table], range(0, 1_024))
       expect(world.node.disk.ioCalls - before).toBe(2 * callsOfThree)
       expect(digests).toEqual(expected([cells], range(0, 1_024)))
-      await world.run<DigestResult>(job([table], range(4, 700)))
-      await world.run<DigestResult>(job([], range(4, 700)))
+      await digest(world, [table], range(4, 700))
+      await digest(world, [], range(4, 700))
     })
   })
 
@@ -126,13 +140,13 @@ describe('digest job', () => {
       const cells = range(0, 40).flatMap((partition) => values(partition, 100, 500))
       const table = await world.writeTable(TableKind.data, cells)
       const asked = [2, 20, 37]
-      const { digests } = await world.run<DigestResult>(job([table], asked))
+      const { digests } = await digest(world, [table], asked)
       expect(digests).toEqual(expected([cells], asked))
       // With a limit of bytes per second, the time shows how much the job reads.
       const beganMs = world.sim.nowMs
-      await world.run<DigestResult>({ ...job([table], asked), bytesPerSecondMax: 100_000 })
-      expect(world.sim.nowMs - beganMs).toBeGreaterThan(1_500)
-      expect(world.sim.nowMs - beganMs).toBeLessThan(6_000)
+      await digest(world, [table], asked, 1_000_000)
+      expect(world.sim.nowMs - beganMs).toBeGreaterThan(150)
+      expect(world.sim.nowMs - beganMs).toBeLessThan(600)
       expect(table.info.bytes).toBeGreaterThan(2_000_000)
     })
   })
@@ -161,19 +175,19 @@ describe('digest job', () => {
         ).toBe(true)
         for (const { at, bytes, partitions } of blocks) {
           await world.flipByte(table.info.number, at + 40)
-          const { digests, damages } = await world.run<DigestResult>(job([table, other], asked))
+          const { digests, damages } = await digest(world, [table, other], asked)
           expect(damages).toMatchObject([{ table: table.info.number, at, bytes }])
-          for (const [i, digest] of digests.entries()) {
-            const { partition, damaged, leaves } = digest
+          for (const [i, found] of digests.entries()) {
+            const { partition, damaged, leaves } = found
             if (partitions.has(partition)) expect([partition, damaged]).toEqual([partition, true])
             // A partition without cells in the table may be reported as damaged or not.
             else if (sizes[partition / 3] !== undefined) expect(damaged).toBe(false)
-            if (damaged) expect(leaves).toBeUndefined()
-            else expect(digest).toEqual(right[i])
+            if (damaged) expect(leaves.some(Boolean)).toBe(false)
+            else expect(found).toEqual(right[i])
           }
           await world.flipByte(table.info.number, at + 40)
         }
-        const sound = await world.run<DigestResult>(job([table, other], asked))
+        const sound = await digest(world, [table, other], asked)
         expect(sound).toEqual({ digests: right, damages: [] })
       })
     },
@@ -187,12 +201,12 @@ describe('digest job', () => {
       const lost = await world.writeTable(TableKind.data, cells)
       const other = await world.writeTable(TableKind.data, others)
       await world.node.ports.disk.unlink(tablePath(lost.info.number))
-      const { digests, damages } = await world.run<DigestResult>(job([lost, other], range(0, 20)))
+      const { digests, damages } = await digest(world, [lost, other], range(0, 20))
       const right = expected([others], range(0, 20))
-      for (const digest of digests) {
-        const isBetween = digest.partition >= 5 && digest.partition < 9
-        if (isBetween) expect(digest.damaged).toBe(true)
-        else expect(digest).toEqual(right[digest.partition])
+      for (const found of digests) {
+        const isBetween = found.partition >= 5 && found.partition < 9
+        if (isBetween) expect(found.damaged).toBe(true)
+        else expect(found).toEqual(right[found.partition])
       }
       const what = expect.stringContaining('missing')
       expect(damages).toMatchObject([{ table: lost.info.number, at: 0, what }])
@@ -203,11 +217,11 @@ describe('digest job', () => {
     const world = new JobWorld(1)
     await world.sim.run(async () => {
       const table = await world.writeTable(TableKind.data, values(1, 200, 100))
-      const running = world.run<DigestResult>(job([table], [1]))
+      const running = digest(world, [table], [1])
       world.worker.cancel()
       await expect(running).rejects.toMatchObject({ code: 'ECANCELED' })
       world.node.disk.faults.failCall(world.node.disk.ioCalls + 3, 'EIO', { permanent: true })
-      await expect(world.run(job([table], [1]))).rejects.toMatchObject({ code: 'EIO' })
+      await expect(digest(world, [table], [1])).rejects.toMatchObject({ code: 'EIO' })
     })
   })
 })
