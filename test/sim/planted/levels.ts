@@ -14,7 +14,7 @@ import {
 } from '../../../packages/kv/src/cluster/topology/feature-level-core'
 import { ReplicaService } from '../../../packages/kv/src/replication/replica/replica-service'
 import { FEATURE_PREFIX } from '../levels/world'
-import { type PlantedBug, replace } from './planted-bug'
+import { all, type PlantedBug, replace } from './planted-bug'
 
 export interface LevelBug {
   readonly name: string
@@ -25,6 +25,19 @@ export interface LevelBug {
   plant(): () => void
 }
 
+function countAllAsConfirmed(): () => void {
+  return replace(
+    LevelRaiser,
+    'propose',
+    (propose) =>
+      function (this: LevelRaiser, change: MapChange) {
+        const { members } = Reflect.get(this, 'parts').membership.changes.authority.map
+        const everyone = members.map(({ id }: { id: string }) => id)
+        return propose.call(this, change, everyone)
+      },
+  )
+}
+
 /** Bugs in raising and using the feature level. */
 export const LEVEL_WORLD_BUGS: readonly LevelBug[] = [
   {
@@ -32,14 +45,17 @@ export const LEVEL_WORLD_BUGS: readonly LevelBug[] = [
     rule: 'manifests-first',
     likelySeed: 2,
     plant: () =>
-      replace(
-        LevelCore,
-        'begin',
-        (begin) =>
-          function (this: LevelCore, map: ClusterMap, announced: Announced) {
-            const members = map.members.filter(({ id }) => announced(id) !== undefined)
-            return begin.call(this, { ...map, members }, announced)
-          },
+      all(
+        replace(
+          LevelCore,
+          'begin',
+          (begin) =>
+            function (this: LevelCore, map: ClusterMap, announced: Announced) {
+              const members = map.members.filter(({ id }) => announced(id) !== undefined)
+              return begin.call(this, { ...map, members }, announced)
+            },
+        ),
+        countAllAsConfirmed(),
       ),
   },
   {
@@ -74,17 +90,7 @@ export const LEVEL_WORLD_BUGS: readonly LevelBug[] = [
     name: 'a join between the two steps is ignored',
     rule: 'manifests-first',
     likelySeed: 4,
-    plant: () =>
-      replace(
-        LevelRaiser,
-        'propose',
-        (propose) =>
-          function (this: LevelRaiser, change: MapChange) {
-            const { members } = Reflect.get(this, 'parts').membership.changes.authority.map
-            const everyone = members.map(({ id }: { id: string }) => id)
-            return propose.call(this, change, everyone)
-          },
-      ),
+    plant: countAllAsConfirmed,
   },
   {
     name: 'recover takes the level from its own map',

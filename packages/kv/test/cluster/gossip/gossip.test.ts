@@ -1,4 +1,3 @@
-import { pack, unpack } from '@cassiopeia/protocol'
 import { GossipCore } from '../../../src/cluster/gossip/gossip-core'
 import { PhiAccrual } from '../../../src/cluster/gossip/phi-accrual'
 import { SeatCounters } from '../../../src/cluster/gossip/seat-counters'
@@ -15,7 +14,7 @@ function state(id: string, generation: number, version: number, changes: object 
 
 /** Passes a message from the node `n` to a core, as `GossipService` does. */
 function receive(core: GossipCore, message: unknown, nowMs: number, from = 'n'): void {
-  const heartbeat = parseSeatHeartbeat(unpack(pack(message)))
+  const heartbeat = parseSeatHeartbeat(message)
   takeSeatHeartbeat({ core, counters: new SeatCounters() }, from, heartbeat, nowMs)
 }
 

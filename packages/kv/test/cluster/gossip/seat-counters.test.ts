@@ -74,7 +74,7 @@ describe('seat counters', () => {
       counters.merge(heartbeat.counters, (id) => expect(['b', 'c']).toContain(id))
       expect([counters.encoded.length, heartbeat.states]).toEqual([6, []])
       expect(usesSeat(heartbeat)(2)).toBe(message.counters.length >= 6)
-      expect(parseSeatHeartbeat({ counters: junk() })).toBeUndefined()
+      expect(parseSeatHeartbeat({ counters: junk() }).counters).toHaveLength(0)
     },
   )
 })
