@@ -54,7 +54,7 @@ test('formats: lasting records and headers: are finished after the grace period'
 
     const cells = await cluster.run(cellsOf(cluster.node(0)))
     const record = cells.find((cell) => isBatchRecordKey(cellKey(cell, 0)))!
-    const again = batchRecordCell(cellKey(record, 0), cellsOfBatchRecord(record)!, true)
+    const again = batchRecordCell(cellKey(record, 0), cellsOfBatchRecord(record)!)
     expect(cellValue(record, 0)[0]).toBe(2)
     expect(cellValue(again, 0)).toEqual(cellValue(record, 0))
     const headers = cells

@@ -282,20 +282,8 @@ test('schema service: grants: cover one table or a keyspace, and tokens narrow t
   await close()
 })
 
-test('schema service: below level 7, or on a read-only node: nothing changes', async () => {
-  const secret = 'a secret that is long enough for a test'
-  const { cluster, codeOf, close } = await startWorld({
-    nodes: 1,
-    node: { secret, featureLevelMax: 6 },
-  })
-  const client = await connectClient(cluster, { secret })
-  const adding = client.access.addUser('ann', {
-    grants: [{ kind: 'schema', prefix: '' }],
-    byCertificate: true,
-  })
-  expect((await failure(cluster.run(adding))).message).toContain('feature level 7')
-  expect(await codeOf(`create keyspace k ${simple(1)}`)).toBe('CASSIO_REFUSED')
-  await cluster.run(client.disconnect())
+test('schema service: on a read-only node: nothing changes', async () => {
+  const { cluster, codeOf, close } = await startWorld({ nodes: 1 })
   cluster.kill(0)
   await cluster.run(cluster.restart(0, { readOnly: true }))
   expect(await codeOf(`create keyspace k ${simple(1)}`)).toBe('CASSIO_UNAVAILABLE')

@@ -58,13 +58,12 @@ export function batchRecordKey(keyspaceId: number, id: Buffer): Buffer {
   return Buffer.concat([tablePrefix({ keyspaceId, number: BATCH_TABLE_NUMBER }), id], KEY_BYTES)
 }
 
-/** Returns the record's cell, without a stamp. */
-export function batchRecordCell(key: Buffer, cells: readonly Buffer[], isLasting = false): Buffer {
+/** Returns the cell of a lasting record, without a stamp. */
+export function batchRecordCell(key: Buffer, cells: readonly Buffer[]): Buffer {
   const valueBytes = cells.reduce((sum, { length }) => sum + length, 1)
   const record = allocateCell(KEY_BYTES, valueBytes)
   key.copy(record, CELL_HEADER_BYTES)
-  const version = isLasting ? Version.lasting : Version.expiring
-  let at = record.writeUInt8(version, CELL_HEADER_BYTES + KEY_BYTES)
+  let at = record.writeUInt8(Version.lasting, CELL_HEADER_BYTES + KEY_BYTES)
   for (const cell of cells) at += cell.copy(record, at)
   return record
 }

@@ -160,7 +160,7 @@ export class HeaderStore {
 
   /**
    * Writes the lacking cells of another leader's change; as dated ones if their stamps are too old.
-   * Unless the header is lasting, that needs a proof, by which an earlier release may give it up.
+   * A header that is not lasting may be given up after a proof, so its dated cells wait for one.
    */
   async complete(
     place: HeaderPlace,

@@ -11,13 +11,13 @@ export type LeaderRequest = {
       readonly subject: PartitionChange
       /** The driver's timestamp. */
       readonly timestamp: bigint
-      /** The time from which the change's expiries were computed. Earlier releases send none. */
-      readonly boundMs?: number
+      /** The time from which the change's expiries were computed. */
+      readonly boundMs: number
     }
   | {
       readonly kind: 'read'
       readonly subject: PartitionRead
-      /** A pause begins with the answer. Its other steps read nothing. 0.5.0 ignores this field. */
+      /** A pause begins with the answer. Its other steps read nothing. */
       readonly pause?: PauseStep
     }
 )
@@ -38,11 +38,7 @@ const ITEM_BYTES = 16
  * Returns a change whose times to live begin at `wallMs`, when its conditions are tested. Otherwise
  * changes that have waited would write rows that have expired already, and each would find none.
  */
-export function timedAt(
-  change: PartitionChange,
-  wallMs: number,
-  boundMs = wallMs,
-): PartitionChange {
+export function timedAt(change: PartitionChange, wallMs: number, boundMs: number): PartitionChange {
   const seconds = Math.floor(wallMs / 1000) - Math.floor(boundMs / 1000)
   if (!(seconds > 0)) return change
   const delayed = <Part extends object>(part: Part): Part =>

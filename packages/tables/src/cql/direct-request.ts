@@ -22,10 +22,10 @@ import {
   type Work,
 } from '@cassiopeia/cql'
 import { type Login, PAGE_BYTES_MAX, type WaitQueue } from '@cassiopeia/kv'
-import { asUnknown, type CqlPage, FeatureLevel, mayHaveApplied } from '@cassiopeia/protocol'
+import { asUnknown, type CqlPage, mayHaveApplied } from '@cassiopeia/protocol'
 import { ownErrorOf } from './client-errors'
 import { type ClientStatement, PreparedStatement } from './prepared-statements'
-import { awaitLevel, type StatementContext } from './statement-context'
+import { awaitCluster, type StatementContext } from './statement-context'
 import { StatementRequest } from './statement-request'
 
 /** How the callers of one protocol write values and rows. */
@@ -73,9 +73,8 @@ export async function runDirect<Row>(
   context: StatementContext,
   call: DirectCall<Row>,
 ): Promise<CqlPage<Row>> {
-  const { features, transport } = context.node
-  const { cqlTables } = FeatureLevel
-  if (!features.has(cqlTables)) await awaitLevel(context, cqlTables, 'CQL')
+  const { epoch, transport } = context.node
+  if (epoch === 0) await awaitCluster(context)
   const answer = await new Promise<Buffer>((resolve, reject) => {
     new DirectRequest(context, call, resolve, reject).start()
   })

@@ -67,20 +67,15 @@ export function errorFor(
   return clientErrorOf(error, request)
 }
 
-/** A new cluster has its feature level a moment after its start, so callers wait for that. */
-export async function awaitLevel(
+/** Waits briefly for a cluster that is forming. @throws CassioError if the node gets no map. */
+export async function awaitCluster(
   { node }: StatementContext,
-  level: number,
-  feature: string,
   caller?: { readonly closed: boolean },
 ): Promise<void> {
   const { timers, time } = node.transport
   const untilMs = time.nowMs + FORMING_MS_MAX
-  const mayRise = () => node.features.blockers(level).every(({ reason }) => reason === 'down')
-  while (!node.features.has(level) && mayRise() && time.refresh() < untilMs) {
-    if (node.isStopping || caller?.closed) break
+  while (node.epoch === 0) {
+    if (time.refresh() >= untilMs || node.isStopping || caller?.closed) throw node.notFormed()
     await sleep(timers, POLL_INTERVAL_MS)
   }
-  if (node.epoch === 0) throw node.notFormed()
-  node.features.require(level, feature)
 }

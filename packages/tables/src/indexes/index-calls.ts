@@ -126,7 +126,7 @@ export class IndexCalls {
     let answer: unknown = null
     try {
       const { request } = call
-      if (request.kind === 'view') answer = await findViewPostings(lookUp, call.table, request)
+      if (request.kind === 'view') answer = await findViewPostings(lookUp, request)
       else if (request.kind === 'nearest') answer = await this.vectors().find(lookUp, request)
       else answer = await findCandidates(lookUp, request)
     } catch (error) {

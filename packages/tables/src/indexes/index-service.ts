@@ -1,7 +1,6 @@
 import { type IndexAccess, keptIndexes, type Table } from '@cassiopeia/cql'
 import { tuningOf } from '@cassiopeia/env'
 import { usesShortcut } from '@cassiopeia/kv'
-import { FeatureLevel, featureLevelOf } from '@cassiopeia/protocol'
 import { Builder } from './builder'
 import { Cleaner } from './cleaner'
 import { INDEX_METHOD, type IndexCall, IndexCalls, type NearestFinder } from './index-calls'
@@ -59,8 +58,8 @@ export class IndexService implements IndexAccess {
   ask<Answer>(...asked: Parameters<IndexAccess['ask']>): Promise<Answer[] | undefined> {
     const [table, , request, { deadlineMs }] = asked
     const ask = () => this.calls.ask(...asked) as Promise<Answer[] | undefined>
-    if (request.kind !== 'view') return this.isEnabled ? ask() : Promise.resolve(undefined)
-    return whenBuilt(this.parts, { table, id: request.kept!, deadlineMs }, ask)
+    if (request.kind !== 'view') return this.hasMap ? ask() : Promise.resolve(undefined)
+    return whenBuilt(this.parts, { table, id: request.kept, deadlineMs }, ask)
   }
 
   states(): IndexState[] {
@@ -79,11 +78,11 @@ export class IndexService implements IndexAccess {
   }
 
   setView(): void {
-    if (this.isEnabled) this.builder.wake()
+    if (this.hasMap) this.builder.wake()
   }
 
   tick(nowMs: number): void {
-    if (!this.isEnabled) return
+    if (!this.hasMap) return
     this.builder.wake()
     this.cleaner.tick(nowMs)
     for (const { definition } of this.parts.catalogue.indexes.values()) {
@@ -110,10 +109,7 @@ export class IndexService implements IndexAccess {
     return this.vectors
   }
 
-  private get isEnabled(): boolean {
-    const { membership, store } = this.parts
-    return (
-      Math.min(featureLevelOf(membership.view?.map), store.featureLevel) >= FeatureLevel.indexes
-    )
+  private get hasMap(): boolean {
+    return this.parts.membership.view !== undefined
   }
 }

@@ -23,39 +23,10 @@ const PAUSE_MS_MAX = 200
 /** Answers the reader of a materialized view. @returns null if the view is not built. */
 export async function findViewPostings(
   lookUp: LookUp,
-  tableNumber: number,
   request: ViewRequest,
 ): Promise<ViewAnswer | null> {
-  const { index: wholeId, kept } = request
-  const index = lookUp.index(kept ?? wholeId) ?? lookUp.index(wholeId)
-  if (index !== undefined) return firstPostings(lookUp, index, request)
-  if (kept !== undefined) return null
-  // A coordinator of 0.6.0 names only the key of its view, and applies the `WHERE` itself. So it
-  // gets the postings of all selective views with that key.
-  const schema = lookUp.parts.schema()
-  const table = schema.tableByNumber(tableNumber)
-  const views = table === undefined ? [] : keptIndexes(table, schema)
-  const answers: ViewAnswer[] = []
-  for (const { id } of views.filter((each) => (each.wholeId ?? each.id) === wholeId)) {
-    const selective = lookUp.index(id)
-    const answer = selective && (await firstPostings(lookUp, selective, request))
-    if (!answer) return null
-    answers.push(answer)
-  }
-  return answers.length === 0 ? null : united(answers, request)
-}
-
-/** The result ends with the shortest incomplete answer, so that it has no gaps. */
-function united(answers: readonly ViewAnswer[], { isReverse }: ViewRequest): ViewAnswer {
-  const byKey = new Map(answers.flatMap(({ postings }) => postings).map((it) => [it.join(''), it]))
-  const keys = [...byKey.keys()].sort()
-  if (isReverse) keys.reverse()
-  const ends = answers.flatMap((it) => (it.isComplete ? [] : [it.postings.at(-1)!.join('')]))
-  const count = keys.findIndex((key) => ends.includes(key)) + 1 || keys.length
-  return {
-    postings: keys.slice(0, count).map((key) => byKey.get(key)!),
-    isComplete: ends.length === 0,
-  }
+  const index = lookUp.index(request.kept) ?? lookUp.index(request.index)
+  return index === undefined ? null : firstPostings(lookUp, index, request)
 }
 
 async function firstPostings(

@@ -1,6 +1,6 @@
 import type { Ports } from '@cassiopeia/env'
 import type { LocalReplica } from '@cassiopeia/kv'
-import { FeatureLevel, FIRST_LOCAL_PARTITION } from '@cassiopeia/protocol'
+import { FIRST_LOCAL_PARTITION } from '@cassiopeia/protocol'
 import type { CellStore, RangeSink } from '@cassiopeia/storage'
 import type { Catalogue } from '../indexes/catalogue'
 
@@ -16,7 +16,6 @@ export class CatalogueLoader {
 
   /** Reads the stored catalogue, if there is one. The node must accept no cell before. */
   async open(): Promise<void> {
-    if (this.store.featureLevel < FeatureLevel.indexes) return
     const isEmpty = await new Promise<boolean>((resolve) => {
       const sink: RangeSink = {
         onRange: (_, page) => resolve(page.isComplete && page.count === 0),

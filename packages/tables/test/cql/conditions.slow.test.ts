@@ -9,6 +9,7 @@ import { ConditionRules } from '../../src/conditions/condition-rules'
 import { HeaderStore } from '../../src/conditions/header-store'
 import type { ConditionParts } from '../../src/conditions/parts'
 import { codeNameOf, type TableOptions, type TableWorld, withTables } from './cluster'
+import { writeExpiringHeaders } from './expiring-batches'
 
 const schema = [
   'CREATE TABLE t (k int, c int, v int, l list<int>, b blob, s int static, PRIMARY KEY (k, c))',
@@ -290,41 +291,39 @@ test('conditions: cutoffs refuse listed cells: they are written as dated ones', 
   })
 })
 
-deepTest('conditions: cutoffs refuse listed cells at level 7: it waits for a proof', async () => {
-  await withTables(
-    { schema, node: { repairLagMs: 1_000, featureLevelMax: 7 } },
-    async (world, cluster) => {
-      let k = 0
-      const waitsForProof = async () => {
-        k += 1
-        const timeout = new CassioError('CASSIO_TIMEOUT', 'lost')
-        const write = jest.spyOn(HeaderStore.prototype, 'write').mockRejectedValueOnce(timeout)
-        expect(codeNameOf(await world.failure(STEP, stepOf(k, 0)))).toBe('writeTimeout')
-        const [{ partition }] = write.mock.calls[0]!
-        const leader = partsOf(write.mock.contexts[0] as HeaderStore)
-        write.mockRestore()
-        // This is less than the lag of repair, so no proof covers the listed cells yet.
-        await cluster.advance(500)
-        // A comparison has raised the cutoffs, and has then broken off.
-        const old = new CassioError('CASSIO_STAMP_OLD', 'refused')
-        const refusal = jest.spyOn(leader.rows, 'writeStamped').mockRejectedValue(old)
-        const outcome = await cluster.run(valuesIn(world.session, k)).catch(codeNameOf)
-        expect(outcome).toBe('unavailable')
-        const provenMs = leader.local.cutoffs.provenOf(partition)
-        for (let i = 0; i < 60 && leader.local.cutoffs.provenOf(partition) === provenMs; i += 1) {
-          await cluster.advance(1_000)
-        }
-        refusal.mockRestore()
-        expect(await cluster.run(valuesIn(world.session, k))).toEqual([])
-        // A driver's timestamp that the cutoffs would refuse is not used.
-        const timestamp = BigInt(Math.floor(cluster.clientPorts().clock.wallMs() - 4_500) * 1000)
-        expect(await world.run(STEP, stepOf(k, 0), { timestamp })).toEqual(APPLIED)
+deepTest('conditions: cutoffs refuse the cells of an old header: it awaits a proof', async () => {
+  writeExpiringHeaders()
+  await withTables({ schema, node: { repairLagMs: 1_000 } }, async (world, cluster) => {
+    let k = 0
+    const waitsForProof = async () => {
+      k += 1
+      const timeout = new CassioError('CASSIO_TIMEOUT', 'lost')
+      const write = jest.spyOn(HeaderStore.prototype, 'write').mockRejectedValueOnce(timeout)
+      expect(codeNameOf(await world.failure(STEP, stepOf(k, 0)))).toBe('writeTimeout')
+      const [{ partition }] = write.mock.calls[0]!
+      const leader = partsOf(write.mock.contexts[0] as HeaderStore)
+      write.mockRestore()
+      // This is less than the lag of repair, so no proof covers the listed cells yet.
+      await cluster.advance(500)
+      // A comparison has raised the cutoffs, and has then broken off.
+      const old = new CassioError('CASSIO_STAMP_OLD', 'refused')
+      const refusal = jest.spyOn(leader.rows, 'writeStamped').mockRejectedValue(old)
+      const outcome = await cluster.run(valuesIn(world.session, k)).catch(codeNameOf)
+      expect(outcome).toBe('unavailable')
+      const provenMs = leader.local.cutoffs.provenOf(partition)
+      for (let i = 0; i < 60 && leader.local.cutoffs.provenOf(partition) === provenMs; i += 1) {
+        await cluster.advance(1_000)
       }
-      await waitsForProof()
-      jest.spyOn(HeaderStore.prototype, 'complete').mockResolvedValue('original')
-      await expect(waitsForProof()).rejects.toHaveProperty('matcherResult')
-    },
-  )
+      refusal.mockRestore()
+      expect(await cluster.run(valuesIn(world.session, k))).toEqual([])
+      // A driver's timestamp that the cutoffs would refuse is not used.
+      const timestamp = BigInt(Math.floor(cluster.clientPorts().clock.wallMs() - 4_500) * 1000)
+      expect(await world.run(STEP, stepOf(k, 0), { timestamp })).toEqual(APPLIED)
+    }
+    await waitsForProof()
+    jest.spyOn(HeaderStore.prototype, 'complete').mockResolvedValue('original')
+    await expect(waitsForProof()).rejects.toHaveProperty('matcherResult')
+  })
 })
 
 test('conditions: a caller outside the home: its local writes and reads stay in order', async () => {

@@ -165,17 +165,3 @@ test('CQL version 5: an outdated id of metadata: the result has the new id and c
     const conditional = await prepare('DELETE FROM t WHERE k = 1 IF EXISTS')
     expect(await execute(conditional)).toEqual(['[applied]', undefined])
   }))
-
-test('CQL version 5: a member may run 0.5.0: refused as that release does', () =>
-  withCluster({ nodes: 2, node: { featureLevelMax: 7 } }, async (cluster) => {
-    for (const request of [STARTUP, { kind: 'options' } as const]) {
-      const driver = new RawDriver(cluster, 5)
-      expect(await driver.ask(request)).toMatch(
-        /unsupported protocol version \(5\).*greatest is 4$/,
-      )
-      await cluster.simulation.runUntil(() => driver.closed, 1_000)
-    }
-    const answer = await new RawDriver(cluster).answerTo({ kind: 'options' })
-    const versions = answer?.kind === 'supported' && answer.options.get('PROTOCOL_VERSIONS')
-    expect(versions).toEqual(['3/v3', '4/v4'])
-  }))

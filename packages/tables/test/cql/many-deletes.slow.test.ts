@@ -54,15 +54,12 @@ describe('tables: many deletes', () => {
       await expectCheap(world, select, [])
     }))
 
-  test.each([{ featureLevelMax: 7 }, { shortcutsOff: ['tables.filters'] }])(
-    '%j: no slice has a filter',
-    (node) =>
-      withTables({ schema, nodes: 1, node }, async (world) => {
-        const filtered = jest.spyOn(FilteredSlices.prototype, 'read')
-        await fill(world, 50)
-        await world.run('DELETE FROM t WHERE p = 0 AND c < 49')
-        expect(await world.run(FIRST)).toEqual([{ c: 49 }])
-        expect(filtered).not.toHaveBeenCalled()
-      }),
-  )
+  test('the shortcut is off: no slice has a filter', () =>
+    withTables({ schema, nodes: 1, node: { shortcutsOff: ['tables.filters'] } }, async (world) => {
+      const filtered = jest.spyOn(FilteredSlices.prototype, 'read')
+      await fill(world, 50)
+      await world.run('DELETE FROM t WHERE p = 0 AND c < 49')
+      expect(await world.run(FIRST)).toEqual([{ c: 49 }])
+      expect(filtered).not.toHaveBeenCalled()
+    }))
 })

@@ -192,13 +192,6 @@ describe('CQL protocol', () => {
     expect(seen[0]).toEqual(seen[1])
   })
 
-  test('CQL: a member holds the feature level back: STARTUP names it', async () => {
-    await withCluster({ nodes: 1, node: { featureLevelMax: 6 } }, async (cluster) => {
-      const answer = await new RawDriver(cluster).ask(STARTUP)
-      expect(answer).toMatch(/feature level 7 is needed for CQL.*1\.invalid:9000/)
-    })
-  })
-
   test('CQL: too many clients, or TLS is required: the first request says so', async () => {
     await withCluster({ nodes: 1, node: { connectionsMax: 1 } }, async (cluster) => {
       expect(await new RawDriver(cluster).ask(STARTUP)).toBe('ready')

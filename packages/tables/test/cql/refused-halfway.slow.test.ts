@@ -14,6 +14,7 @@ import { editKeyspace } from '../../../server/test/protocols/keyspace-support'
 import { BatchLog } from '../../src/rows/batch-log'
 import { CellWriter } from '../../src/rows/cell-writer'
 import { codeNameOf, KEYSPACE, type TableWorld, withTables } from './cluster'
+import { writeExpiringRecords } from './expiring-batches'
 
 const MIB = 1024 * 1024
 const ONE_REPLICA = "{'class': 'SimpleStrategy', 'replication_factor': 1}"
@@ -163,11 +164,12 @@ test('batches, schema: a record arrives after the last table has gone: it is del
 })
 
 test('batches, schema: the grace period is raised: a swept delete stays in force', async () => {
+  // A lasting record would keep the deletes from being swept.
+  writeExpiringRecords()
   const options = {
     schema: ['CREATE TABLE t (k int PRIMARY KEY) WITH gc_grace_seconds = 0'],
     nodes: 1,
-    // From feature level 8 on, a record keeps the deletes from being swept.
-    node: { repairIntervalMs: 20_000, repairLagMs: 6_000, featureLevelMax: 7 },
+    node: { repairIntervalMs: 20_000, repairLagMs: 6_000 },
   }
   await withTables(options, async (world, cluster) => {
     const stalled = jest.spyOn(BatchLog.prototype, 'tick').mockImplementation(() => {})

@@ -115,26 +115,6 @@ test('roles: nodes are down: a warning names one; without a majority, logins sti
     expect((await cluster.run(app.query('LIST ALL OF app'))).rows).toHaveLength(1)
   }))
 
-test('roles: below feature level 8: all that an earlier node would misread is refused', () =>
-  withTables({ nodes: 1, node: { ...node, featureLevelMax: 7 } }, async (world, cluster) => {
-    const client = await connectClient(cluster, node)
-    const { access } = client
-    const grants = [{ kind: 'schema', prefix: '' }] as const
-    await cluster.run(access.addUser('r', { isEnabled: false, grants }))
-    const attempts: (() => Promise<unknown>)[] = [
-      () => access.grant('r', { kind: 'role', prefix: 'r' }),
-      () => access.grant('r', { kind: 'superuser' }),
-      () => access.grant('r', { kind: 'read', prefix: '', keyspace: '*' }),
-      () => access.revoke('r', { kind: 'drop', prefix: '' }),
-      () => access.addUser('r'.repeat(65)),
-      () => world.session.run('CREATE ROLE IF NOT EXISTS r'),
-    ]
-    for (const attempt of attempts) {
-      await expect(cluster.run(attempt)).rejects.toThrow('feature level 8')
-    }
-    await cluster.run(client.disconnect())
-  }))
-
 test('roles: a cluster without a secret: says that it needs one', () =>
   withTables({ nodes: 1 }, async (world) => {
     expect((await world.failure('CREATE ROLE r')).message).toContain('--secret-file')

@@ -1,5 +1,4 @@
 import { CqlLevel, WriteSplitter } from '@cassiopeia/cql'
-import { FeatureLevel } from '@cassiopeia/protocol'
 import { ReplicaSource } from '../../src/rows/replica-source'
 import { RowStore } from '../../src/rows/row-store'
 import { type TableWorld, withTables } from './cluster'
@@ -7,7 +6,6 @@ import { type TableWorld, withTables } from './cluster'
 const MIB = 1024 * 1024
 const schema = ['CREATE TABLE docs (id int PRIMARY KEY, body blob, history list<int>, n int)']
 const SAVE = 'UPDATE docs SET body = ?, history = history + ? WHERE id = 1'
-const BEFORE_SPLITS = { featureLevelMax: FeatureLevel.splitWrites - 1 }
 
 afterEach(() => jest.restoreAllMocks())
 
@@ -32,7 +30,8 @@ describe('a document with a history', () => {
   })
 
   test('0.5.0 has stored 18 MiB of bodies: reads, scans and conditions work', async () => {
-    await withTables({ nodes: 1, schema, node: BEFORE_SPLITS }, async (world, cluster) => {
+    jest.spyOn(WriteSplitter.prototype, 'split').mockImplementation((writes) => writes)
+    await withTables({ nodes: 1, schema }, async (world, cluster) => {
       const history = Array.from({ length: 18 }, (_, i) => i)
       for (const i of history) {
         await world.run(SAVE, [Buffer.alloc(MIB, i), [i]])

@@ -298,19 +298,6 @@ test("vector search: statements: Cassandra's rules hold", async () => {
   })
 })
 
-test('indexes: below feature level 8: vectors and folding are refused, and others warn', () => {
-  const schema = ['CREATE TABLE t (k int PRIMARY KEY, a text, v vector<float, 2>)']
-  return withTables({ nodes: 1, schema, node: { featureLevelMax: 7 } }, async (world, cluster) => {
-    const onText = (value: boolean) =>
-      `CREATE INDEX ON t (a) USING 'sai' WITH OPTIONS = {'normalize': '${value}'}`
-    for (const text of [indexOn('v'), onText(true)]) {
-      expect((await world.failure(text)).message).toContain('needs feature level 8')
-    }
-    const { warnings } = await cluster.run(world.session.query(onText(false)))
-    expect(warnings).toEqual([expect.stringContaining('read the whole table')])
-  })
-})
-
 test('vector search: the asked replica has missed deletes: QUORUM returns no deleted row', () => {
   const schema = ['CREATE TABLE t (k int PRIMARY KEY, v vector<float, 2>)', indexOn('v')]
   return withTables({ schema, node: { hintBytesMax: 0 } }, async (world, cluster) => {

@@ -279,11 +279,6 @@ test("views: a backup's filter names a field that was renamed: the restore is re
   })
 })
 
-test('views: a member may run 0.5.0: they are refused', () =>
-  withTables({ nodes: 1, node: { featureLevelMax: 7 }, schema: [TABLE] }, async (world) => {
-    expect((await world.failure(VIEW)).message).toContain('feature level 8 is needed')
-  }))
-
 describe('views: a selective WHERE', () => {
   const table = `CREATE TABLE t (k text, s frozen<map<int, int>>, c int, d decimal, v int,
     PRIMARY KEY ((k, s), c, d)) WITH CLUSTERING ORDER BY (c DESC, d ASC)`
@@ -321,30 +316,5 @@ describe('views: a selective WHERE', () => {
         const [{ postings }] = await asks.mock.results.at(-1)!.value
         expect([filter, rows.length, postings.length]).toEqual([filter, count, count])
       }
-    }))
-
-  test('the coordinator names only the key, as in 0.6.0: it gets the same rows', () =>
-    withRows(async (world) => {
-      const readAll = async () => {
-        const found = []
-        for (const at of FILTERS.keys()) {
-          for (const order of ['ASC', 'DESC']) {
-            const text = `SELECT * FROM m${at} WHERE v = 1 ORDER BY c ${order}`
-            found.push(await world.run(text, [], { pageSize: 3 }))
-          }
-        }
-        return found
-      }
-      const expected = await readAll()
-      const { serve } = IndexCalls.prototype
-      jest.spyOn(IndexCalls.prototype, 'serve').mockImplementation(function (
-        this: IndexCalls,
-        call,
-        deadlineMs,
-      ) {
-        const request = { ...call.request, kept: undefined } as unknown as typeof call.request
-        return serve.call(this, { ...call, request }, deadlineMs)
-      })
-      expect(await readAll()).toEqual(expected)
     }))
 })

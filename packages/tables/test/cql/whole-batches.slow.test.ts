@@ -9,6 +9,7 @@ import { BatchLog } from '../../src/rows/batch-log'
 import { CellWriter } from '../../src/rows/cell-writer'
 import { PartitionPasses } from '../../src/sweep/partition-passes'
 import { type TableWorld, withTables } from './cluster'
+import { writeExpiringHeaders } from './expiring-batches'
 
 const schema = [
   'CREATE TABLE t (k int, c int, v int, PRIMARY KEY (k, c)) WITH gc_grace_seconds = 0',
@@ -106,11 +107,11 @@ test.each([2, 3])('batches: two replicas, one of %i nodes is down: work at ONE',
   })
 })
 
-test.each([7, 8])(
-  'conditions: a proof covers a part of a batch at level %i: completed',
-  async (level) => {
-    const node = { ...FAST_REPAIR, featureLevelMax: level }
-    await withTables({ schema, nodes: 1, node }, async (world, cluster) => {
+test.each(['expiring', 'lasting'])(
+  'conditions: a proof covers a part of a batch whose header is %s: completed',
+  async (header) => {
+    if (header === 'expiring') writeExpiringHeaders()
+    await withTables({ schema, nodes: 1, node: FAST_REPAIR }, async (world, cluster) => {
       const { write } = HeaderStore.prototype
       const writeOnly = async (k: number, count: number) => {
         jest.spyOn(HeaderStore.prototype, 'write').mockImplementationOnce(async function (
@@ -132,8 +133,8 @@ test.each([7, 8])(
       await writeOnly(3, 0)
       await cluster.advance(50_000)
       expect(await valuesIn(world, 1, CqlLevel.SERIAL)).toEqual([1, 2])
-      // Below level 8, another leader may have reported that this change was not applied.
-      expect(await valuesIn(world, 3, CqlLevel.SERIAL)).toEqual(level === 8 ? [1, 2] : [])
+      // With an expiring header, another leader may have reported that the change was not applied.
+      expect(await valuesIn(world, 3, CqlLevel.SERIAL)).toEqual(header === 'lasting' ? [1, 2] : [])
       // Without any round, the sweep completes the change before it removes the header.
       expect(await valuesIn(world, 2)).toEqual([1])
       await cluster.advance(150_000)

@@ -33,7 +33,7 @@ export interface ViewRequest {
   /** The id of the view's index without `conditions`. */
   readonly index: string
   /** The id of the index that replicas keep for the view. */
-  readonly kept?: string
+  readonly kept: string
   readonly spans: readonly TextSpan[]
   readonly isReverse: boolean
   readonly count: number

@@ -161,16 +161,6 @@ test('cql.watch: no row without the grant, or after its revocation', () =>
     expect(body.match(/open|secret|(?<="code":")\w+/g)).toEqual(['open', 'CASSIO_FORBIDDEN'])
   }))
 
-test('cql.watch: below feature level 8: refused, while statements work', () =>
-  withSdk({ node: { featureLevelMax: 7 } }, async ({ cluster, client: { cql } }) => {
-    await cluster.run(cql.execute(INSERT, [1, 1, 'a']))
-    const { code, message } = await failure(cluster.run(cql.watch('t').started, 1_000))
-    expect(`${code}: ${message}`).toMatch(
-      'CASSIO_REFUSED: feature level 8 is needed for watches of tables',
-    )
-    expect((await ask(cluster, 'GET', '/v1/watch?table=ks.t')).status).toBe(409)
-  }))
-
 test('cql.watch: at LOCAL_QUORUM: goes on during a cut, and then shows the writes from afar', () => {
   const replication = "{'class': 'NetworkTopologyStrategy', 'east': 1, 'west': 1}"
   return withSdk(
