@@ -66,9 +66,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   },
   'keys are deleted whatever their fence': {
     plant: () =>
-      replace(FenceRules, 'end', (keyState, fence, hasOwners) =>
-        end({ ...keyState, fence }, fence, hasOwners),
-      ),
+      replace(FenceRules, 'end', (keyState, fence) => end({ ...keyState, fence }, fence)),
     foundBy: "another writer's key deleted",
     plan: {},
   },

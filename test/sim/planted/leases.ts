@@ -25,7 +25,10 @@ export const LEASE_BUGS: readonly PlantedBug[] = [
     suites: ['packages/server/test/services/leases/owners.slow'],
     tests: 'during a cut',
     plant: () =>
-      replaceStatic(FenceRules, 'end', (end) => (keyState, fence) => end(keyState, fence, false)),
+      replaceStatic(FenceRules, 'end', (end) => (keyState, fence) => ({
+        ...end(keyState, fence),
+        yields: false,
+      })),
   },
   {
     name: 'a restore stamps its plain writes after it has read the lists of leases',

@@ -5,7 +5,6 @@ import { deepTest } from '../../../../test/tiers'
 import { Dispatcher } from '../../../client/src/dispatch/dispatcher'
 import { readContents, Scratch, takeCut } from '../../src'
 import { keyspaceCells, recordsFor } from '../../src/cells/keyspace-cells'
-import { controlOf } from '../../src/common/control'
 import {
   dataType,
   fill,
@@ -268,15 +267,6 @@ deepTest(
     }
   },
 )
-
-test('keyspaces: a runner that would leave them out: is refused', async () => {
-  await using site = await Site.start(17, { node: NODE })
-  const earlierCall = () => site.run(controlOf(site.client).call('cut', { to: '/backup' }))
-  await earlierCall()
-  await site.run(site.client.keyspaces.create('shop'))
-
-  await expect(earlierCall()).rejects.toThrow('too old to save keyspaces')
-})
 
 test('keyspaces: purged and its number reused under a cut: the cut keeps its keys', async () => {
   await using site = await Site.start(7, { node: NODE })

@@ -444,9 +444,6 @@ deepTest('tables: choices and refusals', async () => {
   expect(await tables.run('SELECT n FROM shop.hits')).toEqual([{ n: 8n }])
   expect(await site.run(client.keyspace('shop').get('key'))).toBe('later')
 
-  const old = controlOf(client).call('cut', { to: 's3://old', readsKeyspaces: true })
-  await expect(site.run(old)).rejects.toThrow('too old to save tables')
-
   await using other = await Tables.start(1, tables)
   const ports = other.site.cluster.clientPorts()
   const scratch = new Scratch(ports, '/')

@@ -20,9 +20,9 @@ export interface CutParams {
   readonly since?: Buffer | undefined
   /** Where the backup is stored. The cluster keeps tombstones for the next increment there. */
   readonly to?: string | undefined
-  /** The client understands `CutAnswer.keyspaces`. An older client would not save keyspaces. */
+  /** Always sent, because nodes of 0.7.0 refuse a backup of keyspaces without it. */
   readonly readsKeyspaces?: boolean | undefined
-  /** The client understands `CutAnswer.cqlSchemas`. An older client would save rows unreadably. */
+  /** The same for tables. */
   readonly readsTables?: boolean | undefined
   /**
    * The keyspaces that the cut needs, besides keyspace 0. Others are left out if they lack a

@@ -78,20 +78,14 @@ test.each([
     }),
 )
 
-test.each([
-  [8, 1],
-  [7, 0],
-])(
-  'keyspaces: at feature level %d, a node cannot store a map with the same TTLs: %d writes wait',
-  (featureLevelMax, count) =>
-    withCluster({ ...OPTIONS, node: { ...OPTIONS.node, featureLevelMax } }, async (cluster) => {
-      await createKeyspaces(cluster, 'shop')
-      const late = followerOf(cluster)
-      holdMaps(cluster, late)
-      await createKeyspaces(cluster, 'other')
-      expect(await countWaits(cluster, late)).toBe(count)
-    }),
-)
+test('keyspaces: a node cannot store a map with the same TTLs: one write waits', () =>
+  withCluster(OPTIONS, async (cluster) => {
+    await createKeyspaces(cluster, 'shop')
+    const late = followerOf(cluster)
+    holdMaps(cluster, late)
+    await createKeyspaces(cluster, 'other')
+    expect(await countWaits(cluster, late)).toBe(1)
+  }))
 
 test('keyspaces: after idling, a crash of a peer or a restart: no write waits for a confirmation', () =>
   withCluster(OPTIONS, async (cluster) => {

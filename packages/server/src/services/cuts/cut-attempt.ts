@@ -193,7 +193,7 @@ export class CutAttempt {
     const prepare = (peer: CutPeer) => peer.prepare({ epoch: view.map.epoch, to })
     const prepared = await this.step(live, prepare, PREPARE_GRACE_MS, SLOW_STEP_MS)
     // Any node may know of a new keyspace whose home is elsewhere, so get the newest map first.
-    const latest = Math.max(0, ...[...prepared.values()].map(({ epoch = 0 }) => epoch))
+    const latest = Math.max(0, ...[...prepared.values()].map(({ epoch }) => epoch))
     await this.parts.membership.reach(latest, QUICK_STEP_MS)
     if (this.view.map.epoch < latest) {
       throw this.failure('this node has an old cluster map', 'See cassio status.')

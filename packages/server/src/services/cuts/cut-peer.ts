@@ -30,10 +30,10 @@ export interface Prepared {
    * agree. Each time takes `PROOF_BYTES`.
    */
   readonly proofs: Buffer
-  /** The epoch of the node's map. Releases from before keyspaces do not send it. */
-  readonly epoch?: number
+  /** The epoch of the node's map. */
+  readonly epoch: number
   /** For each other keyspace: the lowest proven time among the partitions that the node holds. */
-  readonly keyspaces?: readonly (readonly [id: number, provenMs: number])[]
+  readonly keyspaces: readonly (readonly [id: number, provenMs: number])[]
   /** Set if any of the node's replicas is incomplete after `accept-damage`. */
   readonly isIncomplete?: true
 }

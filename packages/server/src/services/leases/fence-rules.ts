@@ -25,8 +25,7 @@ import {
  * Rejected: when a session ends, giving each tombstone the stamp of the value that it deletes.
  * Watches and mirrors, also those of released SDKs, expect a change to have a recent stamp.
  *
- * `hasOwners` says whether the cluster has `FeatureLevel.leaseOwners`. Tombstones get the owner
- * 'lease' in any case, so that they can be purged (`keepsFence`).
+ * Tombstones get the owner 'lease' too, so that they can be purged (`keepsFence`).
  */
 export const FenceRules = {
   /**
@@ -46,15 +45,9 @@ export const FenceRules = {
   },
 
   /** A write by the holder; the result says if it applied. A delete always stores its fence. */
-  write(
-    keyState: KeyState,
-    fence: Moment,
-    next: StoredValue | null,
-    { hasOwners, isRewrite }: { readonly hasOwners: boolean; readonly isRewrite: boolean },
-  ): Effect {
+  write(keyState: KeyState, fence: Moment, next: StoredValue | null, isRewrite: boolean): Effect {
     if (keyState.fence > fence) return { result: false }
-    if (!hasOwners && next !== null) return { next, fence, result: true }
-    return { next, fence, owner: 'lease', yields: hasOwners && isRewrite, result: true }
+    return { next, fence, owner: 'lease', yields: isRewrite, result: true }
   },
 
   /**
@@ -98,11 +91,11 @@ export const FenceRules = {
    * fence, so such a late write can still replace that value. The `LeaseKeeper` therefore applies
    * this rule again once no write can be in flight. The result is whether a value was deleted.
    */
-  end(keyState: KeyState, fence: Moment, hasOwners: boolean): Effect {
+  end(keyState: KeyState, fence: Moment): Effect {
     const ended = FenceRules.afterEnd(fence)
     if (keyState.value === undefined) return { fence: ended, owner: 'lease', result: false }
     if (keyState.fence !== fence || !isLeased(keyState, [fence])) return { result: false }
-    return { next: null, fence: ended, owner: 'lease', yields: hasOwners, result: true }
+    return { next: null, fence: ended, owner: 'lease', yields: true, result: true }
   },
 }
 

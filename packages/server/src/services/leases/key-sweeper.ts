@@ -30,7 +30,7 @@ export class KeySweeper {
   private readonly waves: KeyWaves
 
   constructor(
-    private readonly store: Pick<LeaseStore, 'nowMs' | 'run' | 'serial' | 'hasOwners'>,
+    private readonly store: Pick<LeaseStore, 'nowMs' | 'run' | 'serial'>,
     private readonly shared: SharedSweep,
     timers: Timers,
   ) {
@@ -94,7 +94,7 @@ export class KeySweeper {
   }
 
   private async end(key: Buffer, fence: Moment, deadlineMs: number): Promise<void> {
-    const operation = (keyState: KeyState) => FenceRules.end(keyState, fence, this.store.hasOwners)
+    const operation = (keyState: KeyState) => FenceRules.end(keyState, fence)
     if (await this.store.run<boolean>(key, operation, deadlineMs)) this.deleted += 1
   }
 

@@ -200,11 +200,10 @@ describe('http: browsing', () => {
   )
 
   test.each([
-    ['from outside the home of a keyspace', { east: 1, west: 1 }, {}, 'shop'],
-    ['at feature level 5', { east: 1, west: 1 }, { featureLevelMax: 5 }, 'shop'],
-    ['at feature level 0', undefined, { featureLevelMax: 0 }, 'default'],
-  ])("http: the console's routes: work %s", async (_, datacenters, level, keyspace) => {
-    const node = { partitionBits: 10, slowRequestMs: 1, home: datacenters && 'east', ...level }
+    ['from outside the home of a keyspace', { east: 1, west: 1 }, 'shop'],
+    ['without datacenters', undefined, 'default'],
+  ])("http: the console's routes: work %s", async (_, datacenters, keyspace) => {
+    const node = { partitionBits: 10, slowRequestMs: 1, home: datacenters && 'east' }
     const size = datacenters === undefined ? { nodes: 2 } : { datacenters }
     const cluster = await startCluster({ ...size, node, simulated: true, seed: 'routes' })
     // Every write must take long enough for the slow log.

@@ -125,19 +125,4 @@ describe('http: logout', () => {
         expect(text).toMatch(/"event":"error".*has expired/)
       }
     }))
-
-  test('logout: feature level 0: cookies have the forms that earlier releases read', () =>
-    withUsers(
-      USERS,
-      async (send) => {
-        const [root, ryan] = [
-          await logIn(send, { secret: SECRET }),
-          await logIn(send, { user: 'ryan', password: PASSWORD }),
-        ]
-        expect(tokenIn(root)).toMatch(/^cassio1\.w\.[0-9a-z]{1,9}\.[\w-]{43}$/)
-        expect(readToken(tokenIn(ryan)).caveats).toEqual([])
-        expect((await send(root, 'DELETE /v1/session')).status).toBe(204)
-      },
-      { node: { secret: SECRET, featureLevelMax: 0 } },
-    ))
 })

@@ -55,7 +55,7 @@ describe('http: traffic', () => {
     })
   })
 
-  test('http: traffic: a member of an earlier version, or none that answers: no figures', async () => {
+  test('http: traffic: a member refuses, or does not answer: no figures', async () => {
     await withCluster({ nodes: 3, seed: 'traffic of some' }, async (cluster) => {
       const services = insideOf(cluster.node(1))
       const old = services.nodeCalls

@@ -107,17 +107,11 @@ describe('files in a bucket', () => {
     })
   })
 
-  test('files in a bucket: it does not exist, or the level is held back: nothing moves', async () => {
-    await withWorld(
-      1,
-      async (world) => {
-        await world.restart({ files: 's3://typo/files' }, [0])
-        await world.until(() => world.problems.includes('it cannot use its --files'))
-        await world.restart({ files: FILES })
-        await world.until(() => world.problems.includes('feature level 4 is needed'))
-        expect([world.status.files, world.s3.objects.size]).toEqual([undefined, 0])
-      },
-      { featureLevelMax: 3 },
-    )
+  test('files in a bucket: it does not exist: nothing moves', async () => {
+    await withWorld(1, async (world) => {
+      await world.restart({ files: 's3://typo/files' }, [0])
+      await world.until(() => world.problems.includes('it cannot use its --files'))
+      expect([world.status.files, world.s3.objects.size]).toEqual([undefined, 0])
+    })
   })
 })

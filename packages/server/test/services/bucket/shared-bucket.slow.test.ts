@@ -78,16 +78,3 @@ deepTest('shared bucket: a member cannot read it: files stay while that member i
     await world.until(async () => (await world.chunks()) === 0)
   })
 })
-
-deepTest('shared bucket: a member may run 0.4.0: it is not asked, and files move', async () => {
-  await withWorld(
-    2,
-    async (world) => {
-      const keys: string[] = []
-      world.s3.onRequest = ({ key }) => void keys.push(key)
-      await world.moveOut()
-      expect(keys.filter((key) => key.endsWith('-shared'))).toEqual([])
-    },
-    { featureLevelMax: 5 },
-  )
-})

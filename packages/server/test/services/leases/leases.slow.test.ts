@@ -1,8 +1,6 @@
 import type { CassioClient, WatchEvent } from '@cassiopeia/client'
 import { cellKey, LEASE_KEY_PREFIX, ReplicaOutcome } from '@cassiopeia/protocol'
 import { byTier, deepOnly, deepTest } from '../../../../../test/tiers'
-import { ABILITIES } from '../../../../kv/src/node/compat/abilities'
-import { Node } from '../../../../kv/src/node/node'
 import { LocalReplica } from '../../../../kv/src/replication/replica/local-replica'
 import { failure, withCluster } from '../../../../kv/test/node/support'
 import type { ClusterOptions, SimulatedCluster } from '../../../src'
@@ -317,33 +315,6 @@ describe('leases', () => {
       const large = lease.set('k', Buffer.alloc(2 * 1024 * 1024))
       expect((await failure(cluster.run(large))).code).toBe('CASSIO_VALUE_TOO_LARGE')
     }, 1))
-
-  test('leases: a member of an earlier version: refused until it is upgraded', async () => {
-    const { welcome } = Node.prototype
-    let isEarlier = true
-    const spy = jest.spyOn(Node.prototype, 'welcome').mockImplementation(function (
-      this: Node,
-      hello,
-    ) {
-      const knowsLeases = ABILITIES.knowsLeases && !(isEarlier && this.address.startsWith('3.'))
-      return { ...welcome.call(this, hello), knowsLeases }
-    })
-    await withLeases(
-      async (cluster, client) => {
-        cluster.kill(2)
-        const refusal = await failure(cluster.run(client.lease('web')))
-        expect(refusal).toMatchObject({ code: 'CASSIO_REFUSED' })
-        expect(refusal.message).toMatch(/3\.invalid:9000; upgrade/)
-        expect(await keysIn(cluster, client, LEASE_KEY_PREFIX)).toEqual([])
-        isEarlier = false
-        await cluster.run(cluster.restart(2))
-        await cluster.advance(3_000)
-        await cluster.run(client.lease('web'))
-      },
-      3,
-      { featureLevelMax: 0 },
-    ).finally(() => spy.mockRestore())
-  })
 
   test('leases: none was ever taken: nodes write nothing and run no keeper', () =>
     withLeases(async (cluster, client) => {

@@ -1,14 +1,26 @@
 import type { CassioClient } from '@cassiopeia/client'
-import { FeatureLevel, parseStamp, stampMs, ValueKind } from '@cassiopeia/protocol'
+import { parseStamp, stampMs, ValueKind } from '@cassiopeia/protocol'
 import { testSeeds } from '../../../../../test/seed'
 import { byTier } from '../../../../../test/tiers'
 import type { SerialService } from '../../../../kv/src/replication/paxos/serial-service'
 import { withCluster } from '../../../../kv/test/node/support'
 import { type SimulatedCluster, startCluster } from '../../../src'
+import { FenceRules } from '../../../src/services/leases/fence-rules'
 import { connect, keysIn, kill } from './support'
 
 const node = { partitionBits: 10 }
-const BELOW = FeatureLevel.leaseOwners - 1
+
+afterEach(() => jest.restoreAllMocks())
+
+/** Makes the nodes store the values of leases without an owner, as 0.4.0 did. */
+function writeWithoutOwners(): jest.SpyInstance {
+  const { write } = FenceRules
+  return jest.spyOn(FenceRules, 'write').mockImplementation((...given) => {
+    const effect = write(...given)
+    const { owner: _, yields: __, ...withoutOwner } = effect
+    return effect.next ? withoutOwner : effect
+  })
+}
 
 /** Runs a test with the home in the east, and a client in each datacenter. */
 async function withSites(
@@ -99,10 +111,11 @@ testSeeds('leases: one takes itself again during a cut: it leaves later writes',
   }),
 )
 
-test.each([BELOW, FeatureLevel.leaseOwners])(
-  "leases: level %d, a value outside SQL looks like a deleted row's mark: it ends with its lease",
-  (featureLevelMax) =>
-    withCluster({ nodes: 1, seed: 'mark', node: { ...node, featureLevelMax } }, async (cluster) => {
+test.each(['without', 'with'])(
+  "leases: %s owners, a value outside SQL looks like a deleted row's mark: it ends with its lease",
+  (owners) =>
+    withCluster({ nodes: 1, seed: 'mark', node }, async (cluster) => {
+      if (owners === 'without') writeWithoutOwners()
       const client = await connect(cluster, 'program')
       await cluster.run(async () => {
         const lease = await client.lease('host')
@@ -116,36 +129,35 @@ test.each([BELOW, FeatureLevel.leaseOwners])(
     }),
 )
 
-test('leases: the level rises under a lease: it ends with the keys of both levels', () =>
-  withCluster(
-    { nodes: 1, seed: 'rise', node: { ...node, featureLevelMax: BELOW } },
-    async (cluster) => {
-      const client = await connect(cluster, 'program')
-      const lease = await cluster.run(client.lease('host', { ttlMs: 60_000 }))
-      const write = async (level: string) => {
-        await lease.setMany(['own', 'changed', 'anew'].map((key) => [`${level}/${key}`, 1]))
-        await client.transaction(async (transaction) => transaction.del(`${level}/anew`))
+test('leases: some keys were stored without an owner: they end with the lease too', () =>
+  withCluster({ nodes: 1, seed: 'rise', node }, async (cluster) => {
+    const client = await connect(cluster, 'program')
+    const lease = await cluster.run(client.lease('host', { ttlMs: 60_000 }))
+    const write = async (age: string) => {
+      await lease.setMany(['own', 'changed', 'anew'].map((key) => [`${age}/${key}`, 1]))
+      await client.transaction(async (transaction) => transaction.del(`${age}/anew`))
+    }
+    const ownerOf = async (key: string) => {
+      const serial = cluster.node(0).coordinator.shared.serial!
+      return (await cluster.run(serial.read(Buffer.from(key), cluster.node(0).nowMs() + 1_000)))
+        .owner
+    }
+    const withoutOwners = writeWithoutOwners()
+    await cluster.run(write('old'))
+    withoutOwners.mockRestore()
+    await cluster.run(cluster.restart(0))
+    await cluster.advance(5_000)
+    await cluster.run(write('new'))
+    expect([await ownerOf('old/own'), await ownerOf('new/own')]).toEqual([undefined, 'lease'])
+    await cluster.run(async () => {
+      for (const age of ['old', 'new']) {
+        await client.increment(`${age}/changed`)
+        await client.increment(`${age}/anew`)
       }
-      const ownerOf = async (key: string) => {
-        const serial = cluster.node(0).coordinator.shared.serial!
-        return (await cluster.run(serial.read(Buffer.from(key), cluster.node(0).nowMs() + 1_000)))
-          .owner
-      }
-      await cluster.run(write('old'))
-      await cluster.run(cluster.restart(0, { featureLevelMax: FeatureLevel.leaseOwners }))
-      await cluster.advance(5_000)
-      await cluster.run(write('new'))
-      expect([await ownerOf('old/own'), await ownerOf('new/own')]).toEqual([undefined, 'lease'])
-      await cluster.run(async () => {
-        for (const level of ['old', 'new']) {
-          await client.increment(`${level}/changed`)
-          await client.increment(`${level}/anew`)
-        }
-        await lease.release()
-      })
-      expect(await keysIn(cluster, client)).toEqual(['new/anew', 'old/anew'])
-    },
-  ))
+      await lease.release()
+    })
+    expect(await keysIn(cluster, client)).toEqual(['new/anew', 'old/anew'])
+  }))
 
 test('leases: the first write of a busy key: is stamped after the key was listed', () =>
   withCluster({ nodes: 3, seed: 'busy', node }, async (cluster) => {

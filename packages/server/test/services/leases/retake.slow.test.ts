@@ -134,52 +134,35 @@ describe('a lease with retake', () => {
       expect(await values()).toEqual({})
     }))
 
-  test.each([1, 0])('retake: level %d, others have written keys: they keep them', (level) =>
-    withHolder(
-      async ({ cluster, other, lease, events, cutOff, heal, values }) => {
-        await cutOff(10_000)
-        const theirs = await cluster.run(other.lease('other'))
-        await cluster.run(theirs.set('a', 'lease'))
-        await cluster.run(other.set('b', 'created', { ifAbsent: true }))
-        await heal()
-        expect(events.at(-1)).toEqual(['a', 'b'])
-        expect((await failure(cluster.run(lease.set('a', 2)))).code).toBe('CASSIO_FENCED')
-        expect(await values()).toEqual({ a: 'lease', b: 'created', c: 'web' })
-        await cluster.run(theirs.release())
-        await cutOff(10_000)
-        await heal()
-        expect(await values()).toEqual({ b: 'created', c: 'web' })
-      },
-      { featureLevelMax: level },
-    ),
-  )
+  test('retake: others have written keys: they keep them', () =>
+    withHolder(async ({ cluster, other, lease, events, cutOff, heal, values }) => {
+      await cutOff(10_000)
+      const theirs = await cluster.run(other.lease('other'))
+      await cluster.run(theirs.set('a', 'lease'))
+      await cluster.run(other.set('b', 'created', { ifAbsent: true }))
+      await heal()
+      expect(events.at(-1)).toEqual(['a', 'b'])
+      expect((await failure(cluster.run(lease.set('a', 2)))).code).toBe('CASSIO_FENCED')
+      expect(await values()).toEqual({ a: 'lease', b: 'created', c: 'web' })
+      await cluster.run(theirs.release())
+      await cutOff(10_000)
+      await heal()
+      expect(await values()).toEqual({ b: 'created', c: 'web' })
+    }))
 
-  test.each([1, 0])('retake: level %d, another program has the name: waits for its end', (level) =>
-    withHolder(
-      async ({ cluster, events, values }) => {
-        const second = await connect(cluster, 'second')
-        const theirs = await cluster.run(second.lease('web', { ttlMs: TTL_MS, retake: true }))
-        const { signal } = theirs
-        await cluster.run(theirs.set('a', 'second'))
-        await cluster.advance(20_000)
-        expect([await values(), signal.aborted]).toEqual([{ a: 'second' }, false])
-        kill(cluster, 'second')
-        if (level === 0) {
-          // Here the client judges keys by their values. If it took the name between the end of the
-          // other session and the sweep, it would leave `a` to that session. So it waits for both.
-          const web = cluster.simulation.processes.find(({ name }) => name === 'web')!
-          web.pause()
-          await cluster.advance(2 * TTL_MS)
-          expect(await values()).toEqual({})
-          web.resume()
-        }
-        await cluster.advance(15_000)
-        expect(await values()).toEqual({ a: 'web', b: 'web', c: 'web' })
-        expect(events).toEqual(['lost', 'CASSIO_LOCKED', []])
-      },
-      { featureLevelMax: level },
-    ),
-  )
+  test('retake: another program has the name: waits for its end', () =>
+    withHolder(async ({ cluster, events, values }) => {
+      const second = await connect(cluster, 'second')
+      const theirs = await cluster.run(second.lease('web', { ttlMs: TTL_MS, retake: true }))
+      const { signal } = theirs
+      await cluster.run(theirs.set('a', 'second'))
+      await cluster.advance(20_000)
+      expect([await values(), signal.aborted]).toEqual([{ a: 'second' }, false])
+      kill(cluster, 'second')
+      await cluster.advance(15_000)
+      expect(await values()).toEqual({ a: 'web', b: 'web', c: 'web' })
+      expect(events).toEqual(['lost', 'CASSIO_LOCKED', []])
+    }))
 
   test('retake: a value was refused: the one before it is written again', () =>
     withHolder(

@@ -28,7 +28,7 @@ function grantCheckOf(exchange: Exchange, need: Need): () => void {
 }
 
 /**
- * Refuses a write with a read-only `cassio1.` token. Programs of earlier releases expect the code
+ * Refuses a write with a read-only `cassio1.` token. The API promises the code
  * CASSIO_UNAUTHORIZED for this, not CASSIO_FORBIDDEN.
  * @throws HttpProblem 403.
  */

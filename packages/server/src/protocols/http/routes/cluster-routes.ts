@@ -93,7 +93,6 @@ export function clusterRoutes(services: HttpServices): readonly Route[] {
       body: { [JSON_TYPE]: REMOVAL },
       answers: {
         200: { doc: 'The voters have the setting.', content: { [JSON_TYPE]: { type: 'object' } } },
-        409: { doc: 'The feature level is too low.' },
       },
       async run(exchange, { timeout }) {
         const { body } = await services.receive(exchange, BODY_BYTES_MAX, undefined)
