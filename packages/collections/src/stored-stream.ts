@@ -30,8 +30,6 @@ const DELETED_AT = ADDED_AT + 8
 const HEAD_BYTES = STREAM_GROUPS_AT + 4
 const LENGTH_BYTES = 4
 const EMPTY_HEAD: StreamHead = { lastId: ID_MIN, added: 0n, deletedId: ID_MIN, groups: 0 }
-/** Each item of the value also takes up to this many bytes in the value's table of offsets. */
-const TABLE_ENTRY_BYTES = 4
 
 export class StoredStream extends Items implements Stream {
   /** The index of the item after the last entry, where the groups begin. */
@@ -83,22 +81,6 @@ export class StoredStream extends Items implements Stream {
 
   countBelow(id: StreamId): number {
     return Math.max(0, this.indexFrom(id) - 1)
-  }
-
-  countToFit(bytesMax: number, trimmed: number, added?: StreamEntry): number {
-    const addedBytes = added === undefined ? 0 : ID_BYTES + fieldsBytes(added.fields)
-    const excessBytes = this.bytes.length + addedBytes + TABLE_ENTRY_BYTES - bytesMax
-    if (excessBytes <= 0) return trimmed
-    const freed = (count: number) => this.sizeOf(1, 1 + count) + count * TABLE_ENTRY_BYTES
-    const { length } = this
-    if (length === 0 || freed(trimmed) >= excessBytes || freed(length) < excessBytes) return trimmed
-    let [low, high] = [trimmed, length]
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (freed(middle) < excessBytes) low = middle + 1
-      else high = middle
-    }
-    return low
   }
 
   edit({ head, isCounted = this.isCounted, trimmed = 0, deleted = [], added }: StreamEdit): Buffer {

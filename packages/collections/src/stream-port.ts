@@ -24,11 +24,6 @@ export interface Stream {
   range<Item>(range: EntryRange, convert: (entry: StreamEntry) => Item): readonly Item[]
   entriesOf(ids: readonly StreamId[], isJustId?: boolean): readonly (StreamEntry | undefined)[]
   countBelow(id: StreamId): number
-  /**
-   * Returns how many of the oldest entries to remove so that the value stays within `bytesMax`.
-   * @param trimmed How many are removed in any case. It is the result if removing more cannot help.
-   */
-  countToFit(bytesMax: number, trimmed: number, added?: StreamEntry): number
   edit(edit: StreamEdit): NextStream
 
   group(name: Buffer): Group | undefined

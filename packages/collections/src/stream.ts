@@ -2,7 +2,7 @@ import { refusal } from '@cassiopeia/protocol'
 import type { Change } from './change'
 import { type StreamValue, streamIn } from './stored-stream'
 import { after, compareIds, ID_MAX, ID_MIN, ID_PART_MAX, type StreamId } from './stream-id'
-import type { Stream, StreamEntry } from './stream-port'
+import type { Stream } from './stream-port'
 
 /**
  * Redis stores a stream's entries in blocks of this many. A rough trim, which has `~` before its
@@ -19,8 +19,6 @@ export interface Trim {
   readonly minId?: StreamId
   /** Set only for a rough trim: the most entries to remove. Rounded down to whole blocks. */
   readonly roughMost?: number | undefined
-  /** A rough trim also removes old entries until the stream has at most this many bytes. */
-  readonly roughBytesMax?: number
 }
 
 /** The id that a client wants for a new entry. The stream chooses the parts that are omitted. */
@@ -29,25 +27,20 @@ export interface WantedId {
   readonly sequence?: bigint
 }
 
-export interface Added {
-  readonly id: StreamId
-  /** How many entries were removed only because the stream had reached its size limit. */
-  readonly squeezed: number
-}
-
+/** @returns the id of the new entry. */
 export function xadd(
   present: StreamValue,
   wanted: WantedId,
   fields: readonly Buffer[],
   wallMs: number,
   trim: Trim = {},
-): Change<Added> {
+): Change<StreamId> {
   const stream = streamIn(present)
-  const { head, length } = stream
+  const { head } = stream
   const id = nextId(head.lastId, wanted, BigInt(Math.floor(wallMs)))
   const entry = { id, fields }
   const { maxLength = 1, minId = ID_MIN } = trim
-  const trimmed = countToRemove(stream, trim, entry)
+  const trimmed = countToRemove(stream, trim, 1)
   // An exact trim may remove the new entry itself.
   const isKept = trim.roughMost !== undefined || (maxLength > 0 && compareIds(id, minId) >= 0)
   const { deletedId, groups } = head
@@ -56,7 +49,7 @@ export function xadd(
     trimmed,
     added: isKept ? entry : undefined,
   })
-  return { next, reply: { id, squeezed: countSqueezed(length + 1, trimmed, trim) } }
+  return { next, reply: id }
 }
 
 export function xlen(present: StreamValue): number {
@@ -77,17 +70,11 @@ export function xdel(present: StreamValue, ids: readonly StreamId[]): Change<num
   return { next: stream.edit({ head: { ...head, deletedId }, deleted }), reply: deleted.length }
 }
 
-export interface Trimmed {
-  readonly removed: number
-  /** How many entries were removed only because the stream had reached its size limit. */
-  readonly squeezed: number
-}
-
-export function xtrim(present: StreamValue, trim: Trim): Change<Trimmed> {
+/** @returns how many entries were removed. */
+export function xtrim(present: StreamValue, trim: Trim): Change<number> {
   const stream = streamIn(present)
-  const removed = countToRemove(stream, trim)
-  const reply = { removed, squeezed: countSqueezed(stream.length, removed, trim) }
-  return { next: removed === 0 ? undefined : stream.edit({ trimmed: removed }), reply }
+  const removed = countToRemove(stream, trim, 0)
+  return { next: removed === 0 ? undefined : stream.edit({ trimmed: removed }), reply: removed }
 }
 
 /** The counters that XSETID may set: entries ever added, and the highest deleted id. */
@@ -96,15 +83,11 @@ export interface Counters {
   readonly deletedId?: StreamId | undefined
 }
 
-/**
- * Sets the stream's last id. Entries that are added later must have higher ids.
- * @param canCount Whether all nodes run a release that can store `Counters`.
- */
+/** Sets the stream's last id. Entries that are added later must have higher ids. */
 export function xsetid(
   present: StreamValue,
   id: StreamId,
   { added, deletedId }: Counters,
-  canCount: boolean,
 ): Change<null> {
   const stream = streamIn(present)
   const { length, head } = stream
@@ -114,8 +97,7 @@ export function xsetid(
   if (length > 0 && added !== undefined && added < length) {
     throw refusal('The entries_added specified in XSETID is smaller than the target stream length')
   }
-  const isCounted =
-    stream.isCounted || (canCount && (added !== undefined || deletedId !== undefined))
+  const isCounted = stream.isCounted || added !== undefined || deletedId !== undefined
   const next = {
     lastId: id,
     added: added ?? head.added,
@@ -144,25 +126,11 @@ function nextId(last: StreamId, { ms, sequence }: WantedId, nowMs: bigint): Stre
   throw refusal('The ID specified in XADD is equal or smaller than the target stream top item')
 }
 
-/** How many of the oldest entries to remove, for MAXLEN or MINID and for `roughBytesMax`. */
-function countToRemove(stream: Stream, trim: Trim, added?: StreamEntry): number {
-  const count = countBeyond(stream, trim, added === undefined ? 0 : 1)
-  const { roughBytesMax } = trim
-  return roughBytesMax === undefined ? count : stream.countToFit(roughBytesMax, count, added)
-}
-
-/** Returns how many entries were removed beyond those that MAXLEN asks to remove. */
-function countSqueezed(length: number, removedCount: number, { maxLength }: Trim): number {
-  return maxLength === undefined
-    ? 0
-    : Math.max(0, Math.min(maxLength, length) - (length - removedCount))
-}
-
 /**
  * How many of the oldest entries MAXLEN or MINID removes.
  * @param more How many entries are about to be added.
  */
-function countBeyond(stream: Stream, trim: Trim, more: number): number {
+function countToRemove(stream: Stream, trim: Trim, more: number): number {
   const { maxLength, minId, roughMost } = trim
   if (maxLength === undefined && minId === undefined) return 0
   const { length } = stream

@@ -37,20 +37,16 @@ export interface ForwardedCommands {
   readonly watched: readonly (readonly [Buffer, string])[]
   /**
    * Whether the commands were queued by MULTI. If so, and the receiver refuses one of them, none
-   * may take effect. Nodes of earlier releases neither send nor read this field.
+   * may take effect.
    */
-  readonly isTransaction?: boolean | undefined
+  readonly isTransaction: boolean
   readonly version: 2 | 3
   /**
    * The client's login. The sender has checked the commands' permissions, but the receiver must
    * check the calls that scripts make. Absent if there is nothing to check or to audit.
    */
   readonly login?: ForwardedLogin | undefined
-  /**
-   * If set, the receiver answers with a `ForwardedAnswer`. Nodes of earlier releases ignore this
-   * field and never send it. They answer with only the replies, and publish messages themselves.
-   */
-  readonly origin?: Origin | undefined
+  readonly origin: Origin
   /** The sender's map epoch, to detect a keyspace that was since dropped or renamed. */
   readonly epoch?: number
 }
@@ -63,9 +59,9 @@ export interface Origin {
    * are more than `CHANNELS_MAX` channels or patterns.
    */
   readonly channels?: Counts | undefined
-  /** The same for patterns. Earlier releases neither send nor read this field. */
+  /** The same for patterns. */
   readonly patterns?: Counts | undefined
-  /** The client's datacenter, if it is at LOCAL_QUORUM. Earlier releases ignore this field. */
+  /** The client's datacenter, if it is at LOCAL_QUORUM. */
   readonly datacenter?: string | undefined
 }
 
@@ -87,7 +83,6 @@ const REMOVALS = /^(?:del|unlink|hdel|ltrim|xtrim|zremrange\w+)$/
 const SCRIPT_TAKES = /['"](?:[lrs]pop|[lz]mpop|zpop(?:min|max)|getdel|ltrim|zrem\w*)['"]/i
 const SCRIPT_STORES = /['"](?:\w*push|\w*move|[sxz]add|hm?set)['"]/i
 const NO_ACK = 'NOACK'
-const ERROR_MARK = 45
 
 interface CommandsToForward extends Partial<Pick<ForwardedCommands, 'watched' | 'isTransaction'>> {
   /** An entry is undefined if that command cannot be forwarded. */
@@ -196,12 +191,7 @@ export function mayPublish([name, source]: Words): boolean {
 
 /** @throws CassioError CASSIO_PROTOCOL. */
 function parseAnswer(given: unknown, count: number): ForwardedAnswer {
-  const isLegacyAnswer = given === null || Array.isArray(given)
-  const { replies, messages, changed } = (
-    isLegacyAnswer
-      ? { replies: given?.map(decodeLegacyError) ?? null, messages: [], changed: [] }
-      : (given ?? {})
-  ) as ForwardedAnswer
+  const { replies, messages, changed } = (given ?? {}) as ForwardedAnswer
   const isReply = (reply: unknown) =>
     Buffer.isBuffer(reply) ||
     (Array.isArray(reply) && typeof reply[0] === 'string' && isErrorCode(reply[1]))
@@ -214,14 +204,6 @@ function parseAnswer(given: unknown, count: number): ForwardedAnswer {
     changed.every(Buffer.isBuffer)
   if (isValid) return { replies, messages, changed }
   throw new CassioError('CASSIO_PROTOCOL', 'the answer is malformed', { applied: 'unknown' })
-}
-
-/** Nodes of earlier releases encode errors like other replies. */
-function decodeLegacyError(reply: unknown): unknown {
-  if (!Buffer.isBuffer(reply) || reply[0] !== ERROR_MARK) return reply
-  const message = reply.toString('utf8', 1, reply.length - 2)
-  const [, code] = message.split(' ')
-  return [message, isErrorCode(code) ? code : 'CASSIO_INVALID']
 }
 
 /** Returns the words that are sent to forward a command; undefined if it cannot be forwarded. */

@@ -23,12 +23,6 @@ import { valueText } from './value-text'
 
 export interface KeyCommandSpec extends Omit<CommandSpec, 'run' | 'keys'> {
   readonly plan: KeyPlan
-  /**
-   * Whether another client may change the key between this command's read and its write. Such a
-   * race is harmless if the command keeps, replaces or deletes the whole value. These commands also
-   * work in a cluster with nodes of an earlier release, which have no atomic operations.
-   */
-  readonly mayRace?: boolean
   /** Whether the command often changes nothing, like a pop from an empty list. */
   readonly mayBeIdle?: boolean
 }
@@ -42,7 +36,7 @@ const ONE_KEY = Object.freeze({ first: 1, last: 1, step: 1 })
  * value atomically; other commands only read the value.
  */
 export function keyCommand(spec: KeyCommandSpec): CommandSpec {
-  const { plan, mayRace = false, mayBeIdle = false, arguments: args = [] } = spec
+  const { plan, mayBeIdle = false, arguments: args = [] } = spec
   const command: CommandSpec = {
     ...spec,
     keys: ONE_KEY,
@@ -51,7 +45,7 @@ export function keyCommand(spec: KeyCommandSpec): CommandSpec {
     run: (session, fullArgs) => {
       const [key, ...rest] = fullArgs
       const operation = plan(rest, session.gateway.planContext, key!)
-      return runOnKey(session, command, fullArgs, key!, operation, { mayRace, mayBeIdle })
+      return runOnKey(session, command, fullArgs, key!, operation, { mayBeIdle })
     },
   }
   return command
@@ -112,7 +106,7 @@ export function runOnKey(
   fullArgs: readonly Buffer[],
   key: Buffer,
   operation: KeyOperation<Reply>,
-  options: Pick<UpdateOptions, 'mayRace' | 'mayBeIdle'> = {},
+  options: Pick<UpdateOptions, 'mayBeIdle'> = {},
 ): Reply | Promise<Reply> {
   if (!command.flags.includes('write')) return readKey(session, command, fullArgs, key, operation)
   const { keyService, waiters } = session.gateway

@@ -33,8 +33,7 @@ export class OrderedRuns {
     if (tail !== this.next || ordering === Ordering.byKey || hash === this.lastHash) return false
     this.isPipelined ||= head < tail
     const { keyService, waiters } = gateway
-    if (!this.isPipelined || hash < 0 || spec.plan === undefined || !keyService.isAtomic)
-      return false
+    if (!this.isPipelined || hash < 0 || spec.plan === undefined) return false
     // At other consistency levels DEL may be a plain write, or must reach more replicas.
     if (DELETES.has(spec.name)) return level === ConsistencyLevel.QUORUM
     // A batch stores only a key's last value, which would hide changes as a chain does.

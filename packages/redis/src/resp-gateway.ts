@@ -47,12 +47,6 @@ export interface PlanContext {
   readonly valueBytesMax: number
   /** Returns a random number from a uniform distribution, 0 <= n < 1. */
   readonly unit: () => number
-  /** Whether all nodes support consumer groups. Older nodes refuse streams with groups. */
-  readonly canGroup: boolean
-  /** Whether a collection may be split into a cell per element, and so has no size limit. */
-  readonly canBeLarge: boolean
-  /** Reports how many entries were removed only because a stream had reached its size limit. */
-  readonly onSqueezed: (entries: number) => void
 }
 
 /** A connection, as the gateway and `CLIENT LIST` see it. */
@@ -204,16 +198,10 @@ export class RespGateway {
     )
     const { messages, scripts } = node.settings.memory.limits
     this.unreadMessages = new UnreadMessages(messages)
-    const { featureLevelMax } = node.settings
-    this.remoteSubscribers = new RemoteSubscribers(
-      this.channels,
-      featureLevelMax,
-      ports,
-      timers,
-      () =>
-        disconnectSubscribers(
-          [...this.sessions].filter((each) => !this.remoteSubscribers.unconfirmed.has(each)),
-        ),
+    this.remoteSubscribers = new RemoteSubscribers(this.channels, ports, timers, () =>
+      disconnectSubscribers(
+        [...this.sessions].filter((each) => !this.remoteSubscribers.unconfirmed.has(each)),
+      ),
     )
     this.keyspaceEvents = new KeyspaceEvents(
       (channel, message) => this.channels.publish(channel, message),
@@ -246,9 +234,9 @@ export class RespGateway {
     return this.node.store
   }
 
-  /** Whether pipelined changes of one key are batched in chains. That needs atomic operations. */
+  /** Whether pipelined changes of one key are batched in chains. */
   get usesChains(): boolean {
-    return this.chainBytesMax > 0 && this.keyService.isAtomic
+    return this.chainBytesMax > 0
   }
 
   /** The deadline of a request that begins now. */
@@ -261,18 +249,11 @@ export class RespGateway {
   }
 
   planContextWith(unit: PlanContext['unit']): PlanContext {
-    const { node, onSqueezed } = this
-    const { valueBytesMax } = node.settings
-    const { canGroup, hasLargeCollections: canBeLarge } = this.keyService
-    const wallMs = node.wallMs()
-    return { wallMs, clock: node, valueBytesMax, unit, canGroup, canBeLarge, onSqueezed }
+    const { node } = this
+    return { wallMs: node.wallMs(), clock: node, valueBytesMax: node.settings.valueBytesMax, unit }
   }
 
   private readonly unit = (): number => this.random.unit()
-
-  private readonly onSqueezed = (entries: number): void => {
-    this.node.counters.entriesSqueezed += entries
-  }
 
   /**
    * Sends a message to a channel's subscribers on all nodes.

@@ -28,7 +28,7 @@ const ANSWERS_MAX = 1_000
 const RANDOM_TRIES_MAX = 4
 const SCANS: ReadonlySet<string> = new Set(['keys', 'scan', 'dbsize', 'randomkey'])
 const ALL = Buffer.from('*')
-/** Do not change this text: nodes of earlier releases send it and look for it. */
+/** Do not change this text: other nodes, also those of the previous release, look for it. */
 const SCAN_NEEDED_TEXT = 'cannot be called from a script within a transaction'
 
 export interface ScanCall {

@@ -161,20 +161,20 @@ export class Transaction {
    *   has changed then.
    */
   run(session: RespSession, watched: Watched): Promise<Reply> {
-    const { keyService, node } = session.gateway
+    const { node } = session.gateway
     const { queue } = this
     invariant(!this.isAborted, 'a transaction with a refused command is not run')
     this.checkAgain(session, watched)
-    if (node.settings.respAtomicOnly && queue.length > 1) checkIsolated(queue, keyService.isAtomic)
+    if (node.settings.respAtomicOnly && queue.length > 1) checkIsolated(queue)
     const usesKeys = watched.size > 0 || queue.some(isOnKeys)
-    if (!keyService.isAtomic || !usesKeys) return this.runEach(session, watched)
+    if (!usesKeys) return this.runEach(session, watched)
     if (!queue.slice(0, dataEnd(queue)).some(isBarrier)) return this.runWhole(session, watched)
     return this.runPrepared(session, watched)
   }
 
   /**
-   * Runs a queue with barriers. Earlier releases ran the commands one by one if a key followed a
-   * barrier, whatever their size. So such a queue still does if no transaction can hold it.
+   * Runs a queue with barriers. If a key follows a barrier and no transaction can hold the queue,
+   * the commands run one by one.
    */
   private async runPrepared(session: RespSession, watched: Watched): Promise<Reply> {
     const { queue } = this
@@ -478,15 +478,12 @@ function isOnKeys({ command: { spec } }: Queued): boolean {
 }
 
 /** Enforces `respAtomicOnly`. @throws ReplyError EXECABORT if the queue cannot be atomic. */
-function checkIsolated(queue: readonly Queued[], isAtomic: boolean): void {
+function checkIsolated(queue: readonly Queued[]): void {
   const outside = queue.find(
     (each) => !isOnKeys(each) && (isAboutKeys(each.command) || each.command.spec.alone === true),
   )
-  if (outside === undefined && isAtomic) return
-  const why =
-    outside === undefined
-      ? 'a node has an earlier version'
-      : `${outside.command.spec.name.toUpperCase()} cannot be atomic with other commands`
+  if (outside === undefined) return
+  const why = `${outside.command.spec.name.toUpperCase()} cannot be atomic with other commands`
   throw aborted(`: ${why}, and this node accepts only atomic transactions`)
 }
 

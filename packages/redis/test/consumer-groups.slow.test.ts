@@ -1,4 +1,3 @@
-import { Node } from '../../kv/src/node/node'
 import { withCluster } from '../../kv/test/node/support'
 import { expectAnswers, RespClient } from './resp-client'
 
@@ -152,36 +151,4 @@ describe('resp: consumer groups', () => {
   })
 
   // It would refuse the whole stream, and serve its other clients no longer.
-  test('resp: a node of an earlier version is in the cluster: no group is made', async () => {
-    const { welcome } = Node.prototype
-    let earlier: Node | undefined
-    const mocked = jest.spyOn(Node.prototype, 'welcome').mockImplementation(function (
-      this: Node,
-      hello,
-    ) {
-      earlier ??= this
-      const { knowsGroups: _, ...others } = welcome.call(this, hello)
-      return earlier === this ? others : welcome.call(this, hello)
-    })
-    try {
-      await withCluster({ nodes: 3, seed: 4, node: { featureLevelMax: 0 } }, async (cluster) => {
-        const nodes = [0, 1, 2]
-        const clients = await Promise.all(nodes.map((node) => RespClient.dial(cluster, node)))
-        await cluster.run(clients[0]!.ask('XADD', 's', '1', 'a', 'b'))
-        const request = ['XGROUP', 'CREATE', 's', 'g', '0']
-        const answers = await cluster.run(
-          Promise.all(clients.map((client) => client.ask(...request))),
-        )
-        const refused = answers.filter((answer) => answer instanceof Error)
-        // The earlier node itself would not know the command.
-        expect(refused.map(({ message }) => message)).toEqual(
-          Array(2).fill(
-            'ERR CASSIO_INVALID a node has an earlier version, which does not support consumer groups',
-          ),
-        )
-      })
-    } finally {
-      mocked.mockRestore()
-    }
-  })
 })

@@ -136,29 +136,6 @@ describe('resp: hashes, lists, sets and sorted sets', () => {
     })
   })
 
-  test('resp: lists may exceed the value limit; an approximately trimmed stream is never full', async () => {
-    await withCluster({ nodes: 1, seed: 11, node: { featureLevelMax: 2 } }, async (cluster) => {
-      const client = await RespClient.dial(cluster)
-      const large = 'x'.repeat(1_000_000)
-      for (let i = 1; i <= 4; i += 1) {
-        expect(await cluster.run(client.ask('RPUSH', 'l', large))).toBe(i)
-      }
-      const refused = /^ERR CASSIO_VALUE_TOO_LARGE the value has \d+ bytes, this node takes 4194304/
-      expect(await cluster.run(client.ask('RPUSH', 'l', large))).toHaveProperty(
-        'message',
-        expect.stringMatching(refused),
-      )
-      expect(await cluster.run(client.ask('SET', 's', `${large}${large}`))).toBeInstanceOf(Error)
-      for (let i = 1; i <= 6; i += 1) {
-        await cluster.run(client.ask('XADD', 'x', 'MAXLEN', '~', 100, `${i}`, 'f', large))
-        // BullMQ adds some entries without MAXLEN.
-        expect(await cluster.run(client.ask('XADD', 'x', `${i}-1`, 'f', 'small'))).toBe(`${i}-1`)
-      }
-      expect(await cluster.run(client.ask('XLEN', 'x'))).toBe(7)
-      expect(cluster.node(0).counters.entriesSqueezed).toBe(5)
-    })
-  })
-
   // Replicas send large values only to a node that does not have them.
   test('resp: a large hash that clients of all nodes change: no change is lost', async () => {
     await withCluster({ nodes: 3, seed: 10, node: FEW }, async (cluster) => {

@@ -165,25 +165,6 @@ describe('passing on: large answers', () => {
       expect(lost).not.toHaveBeenCalled()
     })
   })
-
-  deepTest(
-    'a node of an earlier version asks: no script that counts is reported as not applied',
-    async () => {
-      const earlier = ({ origin: _, ...params }: Internal) => params
-      const body = async ({ cluster, origin, client }: Scene) => {
-        const clients = await dialMany(cluster, origin, 6)
-        const asked = clients.map((each) => each.ask('EVAL', PADDED, 1, 'n', 15_000))
-        const errors = (await cluster.run(Promise.all(asked))).filter(
-          (each) => each instanceof Error,
-        )
-        expect(errors).not.toEqual([])
-        for (const error of errors)
-          expect(errorText(error)).toMatch(/^ERR .*may have been applied$/)
-        expect(await cluster.run(client.ask('GET', 'n'))).toBe('6')
-      }
-      await withPassing(body, earlier)
-    },
-  )
 })
 
 describe('passing on: messages', () => {

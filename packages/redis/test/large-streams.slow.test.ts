@@ -93,7 +93,6 @@ describe('resp: large streams', () => {
         ['XTRIM x MAXLEN 1', 5],
         ['XRANGE x - +', [['6-0', ['f', large]]]],
       ])
-      expect(cluster.node(0).counters.entriesSqueezed).toBe(0)
     })
   })
 })

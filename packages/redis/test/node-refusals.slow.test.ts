@@ -2,11 +2,7 @@ import type { SimulatedCluster } from '@cassiopeia/server'
 import { deepOnly } from '../../../test/tiers'
 import { PeerCalls } from '../../kv/src/base/transport/peer-calls'
 import { withCluster } from '../../kv/test/node/support'
-import {
-  type Internal,
-  meetingNodeIn,
-  partsOf,
-} from '../../kv/test/replication/transactions/internals'
+import { meetingNodeIn, partsOf } from '../../kv/test/replication/transactions/internals'
 import { type Ask, askerOf, numbered } from '../../kv/test/services/collections/support'
 import { createKeyspaces, editKeyspace } from '../../server/test/protocols/keyspace-support'
 import { encodeRequest, RespClient } from './resp-client'
@@ -83,10 +79,7 @@ describe('refusals: above a quota', () => {
       expect(await ask('EVAL', script, 0)).toBe(98)
     }))
 
-  test.each([
-    ['this release', (params: Internal) => params],
-    ['an earlier release', ({ isTransaction: _, ...params }: Internal) => params],
-  ])('MULTI that a node of %s passes on: changes nothing', (release, rewrite) =>
+  test('MULTI that a node passes on: changes nothing', () =>
     withCluster({ nodes: 3, seed: 1, node: NODE }, async (cluster) => {
       const origin = (meetingNodeIn(cluster) + 1) % 3
       const ask = await aboveQuota(cluster, [], origin)
@@ -104,17 +97,10 @@ describe('refusals: above a quota', () => {
         timeoutMs,
       ) {
         if (method === 'resp') passed += 1
-        return call.call(
-          this,
-          peer,
-          method,
-          method === 'resp' ? rewrite(params) : params,
-          timeoutMs,
-        )
+        return call.call(this, peer, method, params, timeoutMs)
       })
       expect(await exec(ask, ...TRANSFER)).toMatch(ABORTED_OOM)
       expect([passed, await ask('MGET', 'ann', 'bob')]).toEqual([1, ['100', '900']])
-      if (release !== 'this release') return
       expect(await exec(ask, 'INCRBY bob 100', 'PUBLISH news paid')).toMatch(ABORTED_OOM)
       // The commands of a pipeline stay independent.
       const client = await RespClient.dial(cluster, origin)
@@ -122,8 +108,7 @@ describe('refusals: above a quota', () => {
       client.write('DECR bob\r\nINCRBY bob 500\r\nDECR bob\r\n')
       const replies = await cluster.run(Promise.all([client.next(), client.next(), client.next()]))
       expect([passed, ...replies]).toEqual([3, 899, expect.any(Error), 898])
-    }),
-  )
+    }))
 
   test.each([
     ['small', 1],

@@ -79,11 +79,6 @@ export class LargeStream implements Stream {
     return this.entries.countBelow(this.entries.nameOf(id))
   }
 
-  /** A large stream has no size limit, so no further entries need to be trimmed. */
-  countToFit(_bytesMax: number, trimmed: number): number {
-    return trimmed
-  }
-
   edit({ head, isCounted = this.isCounted, trimmed = 0, deleted, added }: StreamEdit): undefined {
     const { entries, summary } = this
     let mayTidy = trimmed > 0

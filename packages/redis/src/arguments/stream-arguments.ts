@@ -9,14 +9,7 @@ import {
   ID_PART_MAX,
   type StreamId,
 } from '@cassiopeia/collections'
-import {
-  refusal,
-  shown,
-  syntaxError,
-  ValueKind,
-  valueBytesMax,
-  withoutKeyspace,
-} from '@cassiopeia/protocol'
+import { refusal, shown, syntaxError, withoutKeyspace } from '@cassiopeia/protocol'
 import { type Reply, ReplyError } from '../protocol/reply'
 import { argument, block, oneOf, optional, word } from './command-arguments'
 import { parseIndex } from './data-arguments'
@@ -33,13 +26,6 @@ export const TRIM = block(
   optional(argument('count', 'integer', 'LIMIT')),
 )
 
-/**
- * A stream that is trimmed with `MAXLEN ~` (roughly) fills at most this share of its size limit.
- * The rest is kept for XADD without MAXLEN: BullMQ uses both forms, and would stop working if such
- * an XADD were refused. This applies only in a cluster that does not support large collections,
- * where a stream is stored as a single value.
- */
-const ROUGH_SHARE = 3 / 4
 const TILDE = 0x7e
 const EQUALS = 0x3d
 
@@ -90,10 +76,7 @@ export function parseWantedId(text: Buffer): WantedId {
   return ms === undefined ? parseIdArgument(text) : { ms: BigInt(ms) }
 }
 
-export function parseTrim(
-  args: readonly Buffer[],
-  limits: { readonly valueBytesMax: number; readonly canBeLarge: boolean },
-): {
+export function parseTrim(args: readonly Buffer[]): {
   readonly trim: Trim | undefined
   readonly rest: readonly Buffer[]
 } {
@@ -115,9 +98,7 @@ export function parseTrim(
   if (strategy === 'MINID') return { trim: { minId: parseIdArgument(threshold), roughMost }, rest }
   const maxLength = parseIndex(threshold)
   if (maxLength < 0) throw refusal('The MAXLEN argument must be >= 0.')
-  if (!isRough || limits.canBeLarge) return { trim: { maxLength, roughMost }, rest }
-  const roughBytesMax = valueBytesMax(ValueKind.dataType, limits.valueBytesMax) * ROUGH_SHARE
-  return { trim: { maxLength, roughMost, roughBytesMax }, rest }
+  return { trim: { maxLength, roughMost }, rest }
 }
 
 export function entryReply({ id, fields }: StreamEntry): Reply {

@@ -6,7 +6,6 @@ import {
   type ForwardedAnswer,
   type ForwardedCommands,
   forwardedBytes,
-  type Origin,
   PART_BYTES,
 } from '../forwarding'
 import { CommandRunner, keysOf, operationOf } from '../multi-key-command'
@@ -39,17 +38,9 @@ export async function runForwarded(
   gateway: RespGateway,
   params: unknown,
   deadlineMs: number,
-): Promise<ForwardedAnswer | readonly Buffer[] | null> {
+): Promise<ForwardedAnswer> {
   const passed = parseParams(params)
-  const { origin, version } = passed
-  if (origin === undefined) {
-    const { replies, messages } = await execute(gateway, passed, deadlineMs)
-    for (const [channel, message] of messages) void gateway.publish(channel, message)
-    const encode = (reply: NonNullable<ForwardedAnswer['replies']>[number]) =>
-      Buffer.isBuffer(reply) ? reply : encodeReply(new ReplyError(...reply), version)
-    return replies?.map(encode) ?? null
-  }
-  if (origin.maxValueBytes === gateway.node.settings.valueBytesMax) {
+  if (passed.origin.maxValueBytes === gateway.node.settings.valueBytesMax) {
     return execute(gateway, passed, deadlineMs)
   }
   throw declined('the nodes have different limits for values')
@@ -65,17 +56,14 @@ async function execute(
   let lacksChannels = false
   let globs: (readonly [Glob, number])[] | undefined
   const subscribersOf = (channel: Buffer): number => {
-    lacksChannels ||= origin!.channels === undefined
-    globs ??= (origin!.patterns ?? []).map(([name, count]) => [new Glob(name), count])
-    const named = origin!.channels?.find(([name]) => name.equals(channel))?.[1] ?? 0
+    lacksChannels ||= origin.channels === undefined
+    globs ??= (origin.patterns ?? []).map(([name, count]) => [new Glob(name), count])
+    const named = origin.channels?.find(([name]) => name.equals(channel))?.[1] ?? 0
     return globs.reduce((sum, [glob, count]) => sum + (glob.matches(channel) ? count : 0), named)
   }
-  const here: Caller = { gateway, version, isForwarded: true, login }
-  const caller = origin === undefined ? here : { ...here, subscribersOf }
+  const caller: Caller = { gateway, version, isForwarded: true, login, subscribersOf }
   const parts = commands.map((words) => parseCommand(caller, words))
   const known = [...watched.map(([key]) => key), ...parts.flatMap(({ keys }) => keys)]
-  // A node of an earlier release does not say whether its commands came from MULTI.
-  const isAllOrNothing = isTransaction ?? commands.length > 1
   let reservedBytes = 0
   let hasEnded = false
   const reserve = (bytes: number): void => {
@@ -98,14 +86,14 @@ async function execute(
       if (replyBytes > VALUE_BYTES_MAX) throw declined(TOO_LARGE)
       return reply
     })
-    if (isAllOrNothing && runner.refusal !== undefined) throw declined(runner.refusal.message)
+    if (isTransaction && runner.refusal !== undefined) throw declined(runner.refusal.message)
     const answer = { replies, messages: keys.messages.splice(0), changed: [...keys.changedKeys] }
     const confirmation = gateway.node.ttlConfirmation.waitForKeys(answer.changed, deadlineMs)
     confirmation?.catch(() => {})
     if (confirmation !== undefined) throw declined('its default times to live may be out of date')
     if (lacksChannels) throw declined("a script publishes, and the node's channels are unknown")
     const bytes = sizeOf(answer)
-    if (!fits(gateway, bytes, origin)) throw declined(TOO_LARGE)
+    if (!fits(gateway, bytes)) throw declined(TOO_LARGE)
     reserve(bytes)
     return answer
   }
@@ -113,7 +101,7 @@ async function execute(
     // The client's node has already applied the rules of the client's consistency level to the keys
     // that it knows.
     const level = ConsistencyLevel.QUORUM
-    const options = { deadlineMs, level, epoch: epochIn(passed), datacenter: origin?.datacenter }
+    const options = { deadlineMs, level, epoch: epochIn(passed), datacenter: origin.datacenter }
     return await gateway.keyService.transact(program, known, options)
   } finally {
     reserve(0)
@@ -121,9 +109,8 @@ async function execute(
   }
 }
 
-/** Whether an answer may be sent. Older senders (no `origin`) have no fallback if declined. */
-function fits(gateway: RespGateway, bytes: number, origin: Origin | undefined): boolean {
-  if (origin === undefined) return bytes <= VALUE_BYTES_MAX
+/** Whether an answer of this size may be sent. */
+function fits(gateway: RespGateway, bytes: number): boolean {
   if (bytes > gateway.forwardedAnswerBytesMax) return false
   return bytes <= SMALL_BYTES || gateway.forwardedAnswerBytes + bytes <= WAITING_BYTES_MAX
 }
@@ -177,8 +164,8 @@ function parseParams(params: unknown): ForwardedCommands {
     Array.isArray(watched) &&
     watched.every((each) => Buffer.isBuffer(each?.[0]) && typeof each[1] === 'string') &&
     (version === 2 || version === 3) &&
-    origin !== null &&
-    ['undefined', 'string'].includes(typeof origin?.datacenter) &&
+    typeof origin?.maxValueBytes === 'number' &&
+    ['undefined', 'string'].includes(typeof origin.datacenter) &&
     counts.every(Array.isArray) &&
     counts.flat().every((each) => Buffer.isBuffer(each?.[0]) && Number.isSafeInteger(each[1]))
   if (isValid) return params as ForwardedCommands

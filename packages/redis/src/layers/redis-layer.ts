@@ -86,8 +86,7 @@ export function redisLayer(host: LayerHost): Layer<RespGateway> {
 function subscribersOf({ channels }: RespGateway, params: unknown): Subscribers {
   const { names, isListing } = (params ?? {}) as Readonly<Record<string, unknown>>
   if (Array.isArray(names) && names.every(Buffer.isBuffer)) {
-    // Nodes of earlier releases do not say whether they want the list.
-    return channels.subscribersOf(names as Buffer[], isListing !== false)
+    return channels.subscribersOf(names as Buffer[], isListing === true)
   }
   throw new CassioError('CASSIO_INVALID', 'no channels are named')
 }

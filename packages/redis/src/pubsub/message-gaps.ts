@@ -13,8 +13,6 @@ import { type AnnouncementPorts, isRefused } from './announcer'
  * 2. a sender has started again without a last mark, since it has forgotten its numbers;
  * 3. a sender is lost without a last mark, and is not reached again within `RETURN_MS`. It may
  *    never come back to report a gap.
- *
- * Nodes of earlier releases send neither numbers nor marks, so only 2 and 3 apply to them.
  */
 
 /** The fields that the call 'publish' has besides its message. */

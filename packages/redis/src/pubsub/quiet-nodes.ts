@@ -1,5 +1,5 @@
 import type { Timer } from '@cassiopeia/env'
-import { type AnnouncementPorts, hasAnnouncements, TICK_MS } from './announcer'
+import { type AnnouncementPorts, TICK_MS } from './announcer'
 
 /**
  * If the timer of `QuietNodes` has not ticked for this long, this node may have been paused. It may
@@ -34,8 +34,7 @@ export class QuietNodes {
    * @param askedMs The start of the call or handshake that brought the promise.
    */
   onPromise(nodeId: string, askedMs: number): void {
-    const view = this.ports.view()
-    if (this.isClosed || (view !== undefined && !hasAnnouncements(view))) return
+    if (this.isClosed) return
     if (this.timer === undefined) {
       this.tickedMs = askedMs
       const run = () => this.tick()
@@ -51,14 +50,9 @@ export class QuietNodes {
     this.droppedMs.set(nodeId, this.ports.nowMs())
   }
 
-  /**
-   * Call this when the cluster map has changed. While a cluster forms, members give promises before
-   * they know its feature level. If that level lacks announcements, all promises are dropped.
-   */
+  /** Call this when the cluster map has changed. */
   onView(): void {
-    const view = this.ports.view()
-    if (!hasAnnouncements(view)) this.dropAll()
-    else for (const { id } of view.map.removed) this.droppedMs.delete(id)
+    for (const { id } of this.ports.view()?.map.removed ?? []) this.droppedMs.delete(id)
   }
 
   /** Idempotent. */

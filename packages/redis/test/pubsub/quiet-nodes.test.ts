@@ -2,16 +2,11 @@ import type { RegularWork } from '../../../kv/src/base/common/shared-timer'
 import type { ClusterView } from '../../../kv/src/cluster/topology/cluster-view'
 import { QuietNodes } from '../../src/pubsub/quiet-nodes'
 
+const VIEW = { map: { removed: [] }, everyone: [] } as unknown as ClusterView
+
 /** A node that holds the promise of member 'b', and whose clock and ticks the test controls. */
-function withPromise(featureLevel: number | undefined) {
-  const viewAt = (level: number) =>
-    ({ map: { featureLevel: level, removed: [] }, everyone: [] }) as unknown as ClusterView
-  const world = {
-    nowMs: 0,
-    view: featureLevel === undefined ? undefined : viewAt(featureLevel),
-    tick: () => {},
-    viewAt,
-  }
+function withPromise(view: ClusterView | undefined) {
+  const world = { nowMs: 0, view, tick: () => {} }
   const add = (work: RegularWork) => {
     world.tick = () => work.run(0)
     return { cancel() {} }
@@ -27,7 +22,7 @@ function withPromise(featureLevel: number | undefined) {
 
 describe('quiet nodes', () => {
   test('quiet nodes: this node was paused, and publishes before its next tick: no promise counts', () => {
-    const { world, nodes } = withPromise(2)
+    const { world, nodes } = withPromise(VIEW)
     for (; world.nowMs < 4_000; world.nowMs += 400) world.tick()
     expect([...nodes.current()]).toEqual(['b'])
     world.nowMs += 1_000
@@ -38,13 +33,10 @@ describe('quiet nodes', () => {
     expect([...nodes.current()]).toEqual([])
   })
 
-  test.each([
-    [1, []],
-    [2, ['b']],
-  ])('quiet nodes: a founder has promised, and the first map has level %d: %j', (level, quiet) => {
+  test('quiet nodes: a founder has promised before the first map: the promise counts', () => {
     const { world, nodes } = withPromise(undefined)
-    world.view = world.viewAt(level)
+    world.view = VIEW
     nodes.onView()
-    expect([...nodes.current()]).toEqual(quiet)
+    expect([...nodes.current()]).toEqual(['b'])
   })
 })

@@ -26,8 +26,6 @@ export class Counters {
   serialReads = 0
   /** Atomic operations and transactions that were forwarded to a node in a home datacenter. */
   forwardedHome = 0
-  /** Entries removed from full streams, although MAXLEN ~ N would have kept them. */
-  entriesSqueezed = 0
   /** Large collections that were found deleted, replaced or expired. */
   generationsEnded = 0
   /** Cells removed from such dead collections, and dead collections removed completely. */

@@ -56,7 +56,7 @@ export async function touch(
       ? { reply: true }
       : { next: { ...value, expiryMs }, reply: true }
   }
-  const options = { level: ConsistencyLevel[level!], mayRace: true, mayBeIdle: true, deadlineMs }
+  const options = { level: ConsistencyLevel[level!], mayBeIdle: true, deadlineMs }
   // A repeated call finds nothing if its first attempt has deleted the key.
   const mayHaveChanged = (found: boolean) => found || sinceMs !== undefined
   const run = () => node.keyService.update(key, change, options)

@@ -34,8 +34,8 @@ import { LineJoins, NEXT_WAVE, type Turn } from './line-joins'
  * operations of a round share one moment, but tokens must differ. So the last join of a wave gets
  * the round's moment, and the others get the moments just below it. A token always lies above the
  * moment of the key's change before the round, and never above the round's own. Hence tokens rise
- * from round to round, also beside SDKs and earlier nodes that use the round's moment. A join that
- * finds no such moment left waits for the next wave.
+ * from round to round, also beside SDKs that use the round's moment. A join that finds no such
+ * moment left waits for the next wave.
  */
 
 export interface LineEditsParts {

@@ -27,8 +27,6 @@ export interface NextValuesParts {
   readonly valueBytesMax: number
   /** A collection that grows beyond this is split into a header and a cell per element. */
   readonly smallCollectionBytesMax: number
-  /** Whether the cluster has the feature level for large collections. */
-  readonly mayEnlarge: () => boolean
   /** Whether this node's journal records the key's changes. */
   readonly isFollowed: (key: Buffer) => boolean
   readonly forms: CollectionForms
@@ -92,11 +90,11 @@ export class NextValues {
 
   /** Whether to convert to a large collection. False for a mere change of expiry or name. */
   private isTooLarge(key: Buffer, next: StoredValue, found: FoundValue | undefined): boolean {
-    const { smallCollectionBytesMax, mayEnlarge, isFollowed } = this.parts
+    const { smallCollectionBytesMax, isFollowed } = this.parts
     if (next.kind !== ValueKind.dataType || next.bytes.length <= smallCollectionBytesMax)
       return false
     const isKept = 'stamp' in next || (found?.kind === next.kind && found.bytes === next.bytes)
-    if (isKept || !mayEnlarge()) return false
+    if (isKept) return false
     const followedBytesMax = Math.min(
       FOLLOWED_FACTOR * smallCollectionBytesMax,
       JOURNAL_CELL_BYTES_MAX,

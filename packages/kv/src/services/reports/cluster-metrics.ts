@@ -101,11 +101,6 @@ export const CLUSTER_METRICS: readonly Metric[] = [
     ({ status }) => status.counters.restamps,
   ),
   counter(
-    'cassiopeia_stream_entries_squeezed',
-    'Entries that were removed from full streams although MAXLEN ~ N allows them.',
-    ({ status }) => status.counters.entriesSqueezed,
-  ),
-  counter(
     'cassiopeia_dead_collections',
     'Large collections that were deleted, replaced or have expired: found, and removed for good.',
     ({ status: { counters } }) =>

@@ -137,11 +137,9 @@ export class MemoryCollections {
       }),
     }
     const valueBytesMax = VALUE_BYTES_DEFAULT
-    const mayEnlarge = () => true
     this.next = new NextValues({
       valueBytesMax,
       smallCollectionBytesMax,
-      mayEnlarge,
       forms,
       isFollowed: () => false,
       keyspaces: new KeyspaceRules(() => 0),

@@ -142,26 +142,18 @@ describe('traces: the tree of spans', () => {
       }
     }))
 
-  test.each([
-    [6, 'ot=th:8,a=b'],
-    [5, undefined],
-  ])('feature level %i: the spans of replicas have the tracestate %s', (featureLevelMax, state) =>
-    withTraces(
-      { node: { featureLevelMax } },
-      async ({ cluster, client, tracer, collector, traced }) => {
-        tracer.state = 'ot=th:8, a=b'
-        const headers = { traceparent: TRACEPARENT, tracestate: tracer.state }
-        await ask(cluster, 'PUT', '/v1/keys/a', { headers, body: '1' })
-        await traced(() => client.set('b', 1))
-        const statesOf = (name: string) =>
-          collector.spans.filter((span) => span.name === name).map((span) => span.traceState)
-        expect(statesOf('PUT /v1/keys/{key...}')).toEqual(['ot=th:8,a=b'])
-        expect(statesOf('put')).toEqual([state])
-        // Only the HTTP request's own node needs no level.
-        expect(statesOf('commit').sort()).toEqual(['ot=th:8,a=b', ...Array(5).fill(state)])
-      },
-    ),
-  )
+  test('the spans of replicas have the tracestate', () =>
+    withTraces({}, async ({ cluster, client, tracer, collector, traced }) => {
+      tracer.state = 'ot=th:8, a=b'
+      const headers = { traceparent: TRACEPARENT, tracestate: tracer.state }
+      await ask(cluster, 'PUT', '/v1/keys/a', { headers, body: '1' })
+      await traced(() => client.set('b', 1))
+      const statesOf = (name: string) =>
+        collector.spans.filter((span) => span.name === name).map((span) => span.traceState)
+      expect(statesOf('PUT /v1/keys/{key...}')).toEqual(['ot=th:8,a=b'])
+      expect(statesOf('put')).toEqual(['ot=th:8,a=b'])
+      expect(statesOf('commit')).toEqual(Array(6).fill('ot=th:8,a=b'))
+    }))
 
   test('calls that share a request or a round: each has it in its own trace', () =>
     withTraces({}, async ({ client, tracer, collector, traced }) => {
@@ -235,17 +227,6 @@ describe('traces: the tree of spans', () => {
       for (const { attributes } of unanswered)
         expect(attributes['server.address']).toBe('1.invalid')
       cluster.resume(0)
-    }))
-
-  test('below feature level 4: only nodes that announce it get TRACE, and pass none on', () =>
-    withTraces({ node: { featureLevelMax: 3 } }, async ({ cluster, client, collector, traced }) => {
-      await traced(() => client.set('a', 1))
-      expect(collector.spans).toEqual([])
-      await cluster.run(cluster.restart(0, { featureLevelMax: 4 }))
-      await cluster.advance(3_000)
-      await traced(() => client.setMany([...'abcdefghijkl'].map((key) => [key, 1])))
-      expect([...new Set(collector.spans.map(({ from }) => from))]).toEqual(['1.invalid:9000'])
-      expect(collector.spans.map(({ name }) => name)).toContain('replica write')
     }))
 })
 

@@ -1,6 +1,6 @@
 /**
  * The internal command that undoes a pop: `put-back KEY EXPIRY_MS PLACE ITEM…`. Only nodes send it,
- * when they forward the change. A node of an earlier release declines it.
+ * when they forward the change.
  *
  * LPUSH and ZADD cannot do this job. The quota would refuse them, and a key that they create gets
  * the keyspace's time to live instead of its former one.

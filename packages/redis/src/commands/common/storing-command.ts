@@ -58,8 +58,7 @@ export function storingCommand<Cursor>(
           client: session,
         })
         .catch((error: CassioError) => {
-          if (error.code !== 'CASSIO_VALUE_TOO_LARGE' || !keyService.hasLargeCollections)
-            throw error
+          if (error.code !== 'CASSIO_VALUE_TOO_LARGE') throw error
           session.keyspace.check()
           return inPages(session, request)
         })

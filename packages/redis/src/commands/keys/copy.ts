@@ -104,7 +104,7 @@ async function copy(session: RespSession, args: Buffer[]): Promise<Reply> {
       client: session,
     })
   } catch (error) {
-    if (!isTooLarge(error) || !keyService.hasLargeCollections) throw error
+    if (!isTooLarge(error)) throw error
   }
   const isCopied = await loadCopyCollection().copyInPages(node, order, caller)
   if (isCopied !== undefined) return Number(isCopied)

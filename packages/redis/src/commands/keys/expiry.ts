@@ -59,7 +59,6 @@ export const EXPIRY_COMMANDS: readonly CommandSpec[] = [
     group: 'generic',
     since: '2.2.0',
     summary: "Removes a key's expiry time. Returns 1 if it had one.",
-    mayRace: true,
     mayBeIdle: true,
     plan: () => (found) =>
       found === undefined || found.expiryMs === 0
@@ -77,7 +76,6 @@ function expireCommand(name: string, unit: TimeUnit, since: string, summary: str
     since,
     arguments: [TIMES[unit], CONDITION],
     summary,
-    mayRace: true,
     mayBeIdle: true,
     plan: timedAtRun(([time, ...options], { wallMs }) => {
       const condition = parseCondition(options)

@@ -12,14 +12,7 @@ import {
   UNKNOWN,
 } from '@cassiopeia/collections'
 import type { KeyOperation } from '@cassiopeia/kv'
-import {
-  ownRefusal,
-  parseInteger,
-  refusal,
-  shown,
-  syntaxError,
-  wrongUse,
-} from '@cassiopeia/protocol'
+import { parseInteger, refusal, shown, syntaxError, wrongUse } from '@cassiopeia/protocol'
 import { argument, many, optional, word } from '../../arguments/command-arguments'
 import { parseIndex } from '../../arguments/data-arguments'
 import {
@@ -53,15 +46,11 @@ const SUBCOMMANDS: Readonly<Record<string, KeySubcommand>> = {
     arity: -5,
     arguments: [GROUP, ID, optional(word('MKSTREAM')), ENTRIES_READ],
     summary: 'Creates a group that begins after an entry; $: after the last one.',
-    plan: ([name, id, ...options], { canGroup }) => {
+    plan: ([name, id, ...options]) => {
       const { makesStream, entriesRead } = parseOptions(options, 'CREATE')
       return changingStream(
         (present) => {
           if (present === undefined && !makesStream) throw noStream()
-          if (!canGroup)
-            throw ownRefusal(
-              'a node has an earlier version, which does not support consumer groups',
-            )
           return createGroup(present, name!, startOf(id!), entriesRead)
         },
         (isNew) => {

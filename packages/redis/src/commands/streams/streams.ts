@@ -44,11 +44,10 @@ export const STREAM_COMMANDS: readonly CommandSpec[] = [
       many(block('data', argument('field'), VALUE)),
     ],
     'Adds an entry. Returns its id.',
-    (args, context) => {
-      const { clock, onSqueezed } = context
+    (args, { clock }) => {
       const mustExist = wordOf(args[0]) === 'NOMKSTREAM'
       const given = mustExist ? args.slice(1) : args
-      const { trim, rest } = parseTrim(given, context)
+      const { trim, rest } = parseTrim(given)
       const [idText, ...fields] = rest
       if (idText === undefined) throw wrongCount('xadd')
       const wanted = parseWantedId(idText)
@@ -58,10 +57,7 @@ export const STREAM_COMMANDS: readonly CommandSpec[] = [
       }
       const add = changingStream(
         (present) => stream.xadd(present, wanted, fields, clock.wallMs(), trim),
-        ({ id, squeezed }) => {
-          if (squeezed > 0) onSqueezed(squeezed)
-          return formatId(id)
-        },
+        formatId,
       )
       const timed = wanted.ms === undefined ? recordingTime(add) : add
       return (found) => (mustExist && found === undefined ? { reply: null } : timed(found))
@@ -79,16 +75,10 @@ export const STREAM_COMMANDS: readonly CommandSpec[] = [
     }, same)
     return (found) => (found === undefined ? { reply: 0 } : remove(found))
   }),
-  command('xtrim', -4, ['write'], [TRIM], 'Deletes the oldest entries.', (args, context) => {
-    const { trim, rest } = parseTrim(args, context)
+  command('xtrim', -4, ['write'], [TRIM], 'Deletes the oldest entries.', (args) => {
+    const { trim, rest } = parseTrim(args)
     if (trim === undefined || rest.length > 0) throw syntaxError()
-    return changingStream(
-      (present) => stream.xtrim(present, trim),
-      ({ removed, squeezed }) => {
-        if (squeezed > 0) context.onSqueezed(squeezed)
-        return removed
-      },
-    )
+    return changingStream((present) => stream.xtrim(present, trim), same)
   }),
   command(
     'xsetid',
@@ -100,13 +90,13 @@ export const STREAM_COMMANDS: readonly CommandSpec[] = [
       optional(argument('max-deleted-id', 'string', 'MAXDELETEDID')),
     ],
     'Sets the last id of a stream. New entries get higher ones.',
-    ([idText, ...options], { canGroup }) => {
+    ([idText, ...options]) => {
       const id = parseIdArgument(idText!)
       const counters = parseCounters(id, options)
       return changingStream(
         (present) => {
           if (present === undefined) throw refusal('no such key')
-          return stream.xsetid(present, id, counters, canGroup)
+          return stream.xsetid(present, id, counters)
         },
         () => OK,
       )

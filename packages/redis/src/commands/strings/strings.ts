@@ -100,7 +100,6 @@ export const STRING_COMMANDS: readonly CommandSpec[] = [
     since: '1.0.0',
     arguments: [VALUE],
     summary: 'Sets a key and returns its previous value, like SET with GET.',
-    mayRace: true,
     plan:
       ([value]) =>
       (found) => ({ next: textValue(value!), reply: textOf(found) }),
@@ -112,7 +111,6 @@ export const STRING_COMMANDS: readonly CommandSpec[] = [
     group: 'string',
     since: '6.2.0',
     summary: 'Returns the value of a key and deletes the key.',
-    mayRace: true,
     mayBeIdle: true,
     plan: () => (found) => {
       const reply = textOf(found)
@@ -127,7 +125,6 @@ export const STRING_COMMANDS: readonly CommandSpec[] = [
     since: '6.2.0',
     arguments: [optional(oneOf('expiration', ...TIMES, word('PERSIST')))],
     summary: 'Returns the value of a key, and sets or removes its expiry time.',
-    mayRace: true,
     mayBeIdle: true,
     plan: (options, { clock }) => {
       const given = parseSetOptions('getex', options)
@@ -231,7 +228,6 @@ function withPlainWrite(spec: KeyCommandSpec): CommandSpec {
   const command = keyCommand({
     ...spec,
     plan: timedAtRun(spec.plan),
-    mayRace: true,
     mayBeIdle: true,
   })
   return {

@@ -97,9 +97,6 @@ export class StreamRunner {
       clock: { wallMs: () => this.wallMs },
       valueBytesMax: 1024 * 1024,
       unit: () => 0,
-      canGroup: true,
-      canBeLarge: true,
-      onSqueezed: () => {},
     }
     const session = { gateway: { planContext }, version: 2 } as RespSession
     try {
