@@ -28,7 +28,7 @@ const core = existsSync(resolve(flags.repository, 'packages/kv')) ? 'kv' : 'serv
 const { PeerCalls } = load(`${core}/dist/base/transport/peer-calls`)
 
 const WATCHES = Number(flags.watches)
-const METHODS = new Set(['changes', 'poll', 'publish', 'subscribed'])
+const METHODS = new Set(['poll', 'publish', 'subscribed'])
 /** Two long polls. */
 const IDLE_MS = 4_000
 /** Changes and messages are measured in batches of this size. */

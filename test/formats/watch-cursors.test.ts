@@ -37,8 +37,8 @@ test.each([
   })
   const isShort = !form.endsWith('long')
   const ids = NODES.map(([id]) => id)
-  // No node writes this form any more.
-  if (form !== 'counted') expect(encodeCursor(cursorWith(16), isShort)).toBe(TEXTS[form])
+  // No node writes the other forms any more.
+  if (isShort && form !== 'counted') expect(encodeCursor(cursorWith(16))).toBe(TEXTS[form])
   expect(withWholeIds(decodeCursor(TEXTS[form]!), ids)).toEqual(cursorWith(isShort ? 8 : 16))
 })
 

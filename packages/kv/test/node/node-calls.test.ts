@@ -6,7 +6,7 @@ import { withAccess } from '../cluster/access/support'
  * this list. Add the new calls at each release.
  */
 const RELEASED_CALLS = `
-  access changes explain has-map hot-keys join lease-beat lease-release lease-take lease-write
+  access explain has-map hot-keys join lease-beat lease-release lease-take lease-write
   leases map members move-damage move-fences move-report page page-by-key publish refusals repair
   repair-apply repair-begin repair-commit repair-fetch repair-list
   repair-mark repair-prepare repair-promise repair-promises resp scan scan-by-key

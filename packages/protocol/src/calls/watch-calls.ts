@@ -133,10 +133,7 @@ export function heldAtLeastMs(waitedMs: unknown): number {
   return typeof waitedMs === 'number' && waitedMs > 0 ? waitedMs * (1 - RATE_DIFFERENCE_MAX) : 0
 }
 
-/**
- * The call 'changes', node to node: returns the changes that the node has stored for the keys that
- * `filter` selects.
- */
+/** Asks a node's journal for the changes that it has stored for the keys that `filter` selects. */
 export interface ChangesParams {
   readonly filter: WatchFilter | PrefixesFilter | ExpiryFilter | TableFilter
   /** Where to continue: the `next` of an earlier answer. Absent: start with changes from now on. */
@@ -151,10 +148,10 @@ export interface ChangesParams {
 }
 
 /**
- * The call 'poll', node to node, from feature level 2 on. It combines many 'changes' calls, which
- * are here called questions. The node keeps a question across polls, until the question is
- * answered, returned unanswered or withdrawn. The node answers a poll as soon as there are changes
- * for a question, after `waitMs`, or when the next poll comes.
+ * The call 'poll', node to node. It combines many `ChangesParams`, which are here called questions.
+ * The node keeps a question across polls, until the question is answered, returned unanswered or
+ * withdrawn. The node answers a poll as soon as there are changes for a question, after `waitMs`,
+ * or when the next poll comes.
  */
 export interface PollParams {
   /** The caller's id. */
@@ -200,15 +197,15 @@ export interface ChangesAnswer {
   /** `ChangeMark`s, one byte for each cell. */
   readonly marks: Buffer
   /**
-   * The Paxos round (see `ROUND_BYTES`) of each cell with the mark `atomic`. Absent if there are no
-   * cells, or if the node runs an earlier release, which does not set that mark.
+   * The Paxos round (see `ROUND_BYTES`) of each cell with the mark `atomic`. May be absent if there
+   * are no cells.
    */
   readonly rounds?: Buffer | undefined
-  /** The epoch of the node's cluster map. Earlier releases send none. */
+  /** The epoch of the node's cluster map, if it has one. */
   readonly epoch?: number | undefined
-  /** The last epoch that changed any partition's replicas or move. Absent up to release 0.4.0. */
+  /** The last epoch that changed any partition's replicas or move. */
   readonly rowsEpoch?: number | undefined
-  /** How long the node has held the question, and its wall clock. Earlier releases send neither. */
+  /** How long the node has held the question, and its wall clock. */
   readonly waitedMs?: number
   readonly wallMs?: number
 }

@@ -26,7 +26,6 @@ import {
 import { fieldsOf } from '../../cluster/topology/peer-interface'
 import type { Effect, KeyState } from '../paxos/operations/advance'
 import type { OperationOptions, SerialService } from '../paxos/serial-service'
-import { StepKind } from '../paxos/steps/step'
 import { isCell } from '../paxos/steps/step-format'
 import { newestWeakWrite } from '../replica/weak-writes'
 import type { Requester } from './operation'
@@ -57,14 +56,10 @@ export type SerialWrites = Pick<
   | 'failedWrites'
   | 'longestTripMs'
   | 'seesWeakWrites'
-  | 'hasEarlierMember'
   | 'isContended'
 >
 
-/**
- * The parameters of a `serial` call that forwards a plain request. It has no `command`, so earlier
- * releases refuse it, and the sender then runs the request itself.
- */
+/** The parameters of a `serial` call that forwards a plain request. It has no `command`. */
 interface PlainCall {
   readonly plain: { readonly key: Buffer } | Pick<PlainWrite, 'cell' | 'tried'>
   /** The leader may have run the request before. */
@@ -114,7 +109,7 @@ async function collectWeakWrite(
   const note = (cell?: Buffer) => cells.push(cell) > 0
   const isAll = level === ConsistencyLevel.ALL
   const [isCollected] = await Promise.all([
-    serial.awaitCell(key, level, note, deadlineMs, StepKind.collect),
+    serial.awaitCell(key, level, note, deadlineMs),
     isAll && serial.awaitHints(key, deadlineMs),
   ]).catch(() => [false])
   if (!isCollected) return false

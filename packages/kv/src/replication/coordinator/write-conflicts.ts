@@ -63,7 +63,7 @@ export class WriteConflicts {
    * stamps would run that far ahead.
    */
   mayHandOver({ view, row, level, members, restamps }: WriteOperation): boolean {
-    if (restamps > 0 || this.shared.serial?.hasEarlierMember !== false) return false
+    if (restamps > 0 || this.shared.serial === undefined) return false
     const isQuick = (seat: number) =>
       seat !== view.ownIndex && view.isLive(seat) && !view.isSlow(seat)
     const majority = quorumOf(row, ConsistencyLevel.QUORUM).joint

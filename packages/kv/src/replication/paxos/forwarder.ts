@@ -5,13 +5,11 @@ import {
   errorOfRepeat,
   isHomeIn,
   isUnanswered,
-  MALFORMED_COMMAND,
   mayHaveApplied,
   type Scheme,
 } from '@cassiopeia/protocol'
 import type { Stamper } from '../../base/clock/stamper'
 import { usesShortcut } from '../../base/common/shortcuts'
-import { runsForwardedCommands } from '../../base/transport/compat/releases'
 import type { LoopTime } from '../../base/transport/loop-time'
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { PeerLink } from '../../base/transport/peer-link'
@@ -75,8 +73,6 @@ const SHORT_CALL_MS = 500
 const WIDE_LAG_MS_MAX = 500
 /** A read is not forwarded for longer than this, since the leader may hang. */
 const FORWARDED_READ_MS = 200
-/** Earlier releases send this error as "not applied", even though they have made the change. */
-const ANSWER_REFUSED = 'too many answers are waiting to be read'
 
 /**
  * Forwards a client's call to another node, so that the Paxos rounds of several nodes do not
@@ -125,7 +121,7 @@ export class Forwarder {
     }
     const leader = this.parts.home()?.leaderFor(homeRequest.keys)
     const node = this.passesOn ? (leader ?? this.meetingNodeFor(homeRequest)) : undefined
-    if (node === undefined || !runsForwardedCommands(node)) return undefined
+    if (node === undefined) return undefined
     if (!node.hasBudgetFor(bytes) || this.leftMs(call) < 1) return undefined
     return this.askOnce(node, call, leader !== undefined)
   }
@@ -150,8 +146,6 @@ export class Forwarder {
     const forwarded = this.forward(call)?.then((outcome) => {
       if (outcome.is === 'done') return outcome.answer as Answer
       const { error } = outcome
-      // This error means that the other node runs an earlier release without the command.
-      if (outcome.is === 'not-done' && error.message === MALFORMED_COMMAND) return runHere(false)
       if (!outcome.mayRunHere) throw error
       return runHere(true).catch((again) => {
         // A lease's call checks its session before it looks for the earlier attempt. So the retry's
@@ -191,7 +185,7 @@ export class Forwarder {
     const isQuick = (seat: number) => !this.isPassedOver(view, seat, scheme, key)
     const seat = holders.find((each) => serves(each) && isQuick(each)) ?? holders.find(serves)
     const leader = view.peers[seat ?? view.ownIndex]
-    return leader?.isUsable === true && leader.isSerial === true ? leader : undefined
+    return leader?.isUsable === true ? leader : undefined
   }
 
   /**
@@ -207,7 +201,7 @@ export class Forwarder {
         isHomeIn(scheme, view.datacenterOf(seat)) &&
         !this.isPassedOver(view, seat, scheme) &&
         (seat === view.ownIndex ||
-          (view.isLive(seat) && peer?.isSerial === true && this.hasRightClock(peer))),
+          (view.isLive(seat) && peer?.nodeId !== undefined && this.hasRightClock(peer))),
     )
     return first < 0 || first === view.ownIndex ? undefined : view.peers[first]
   }
@@ -305,9 +299,7 @@ export class Forwarder {
       return { is: 'done', answer }
     } catch (thrown) {
       const error = thrown as CassioError
-      if (!mayHaveApplied(error) && error.message !== ANSWER_REFUSED) {
-        return { is: 'not-done', error, mayRunHere: true }
-      }
+      if (!mayHaveApplied(error)) return { is: 'not-done', error, mayRunHere: true }
       // The other node may still begin the change until the deadline. Wait until then, or the next
       // command of the client's connection could overtake this one.
       if (method === 'resp' && error.code === 'CASSIO_CONNECTION') {

@@ -22,10 +22,10 @@ const KEYSPACES_SUFFIX = '-keyspaces'
  *      u48  when all replicas were last found equal, by the wall clock of the repair leader
  *      u8   bits: 1, dirty: data is known to be missing on some replica
  *                 2, joined: this node has emptied its replica, and now accepts writes
- *                 4, full: compare the proven cells too. Releases up to 0.3.0 ignore this bit
+ *                 4, full: compare the proven cells too
  *                 8, filling: the previous field holds no time, but the partition's version in the
  *                    cluster map when this node joined. Only with datacenters
- *                 16, incomplete: see `isIncomplete`. Releases up to 0.5.0 ignore this bit
+ *                 16, incomplete: see `isIncomplete`
  *
  * Keyspaces other than 0 have their rows in a second file, `repair-keyspaces`. That file may be 63
  * times as large, and each file is written only when its rows change. Each keyspace has a *block*

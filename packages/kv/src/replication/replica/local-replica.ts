@@ -221,7 +221,6 @@ export class LocalReplica {
     const { cutoffs, closed } = this
     const refusal = this.partitionRefusal(cell, at, partition)
     if (refusal !== undefined) return refusal
-    if (this.reserved?.isMisplaced(cell, at, partition, hash)) return ReplicaOutcome.invalid
     if (closed.size > 0 && closed.has(partition)) return ReplicaOutcome.overloaded
     const verdict = cutoffs.verdictOn(partition, mode, cell, at + CELL_STAMP_AT)
     if (verdict === CutoffVerdict.refused) {
@@ -421,13 +420,12 @@ export class LocalReplica {
   }
 
   /** Whether a copied plain value may bypass `write`, which would only pass it to the store. */
-  mayIngest(cell: Buffer, partition: Partition, hash: KeyHash): boolean {
+  mayIngest(cell: Buffer, partition: Partition): boolean {
     const verdict = this.cutoffs.verdictOn(partition, WriteMode.repair, cell, CELL_STAMP_AT)
     return (
       verdict === CutoffVerdict.free &&
       this.partitionRefusal(cell, 0, partition) === undefined &&
       this.reserved?.isLeftover(cell, 0, partition) !== true &&
-      this.reserved?.isMisplaced(cell, 0, partition, hash) !== true &&
       this.postings?.indexesOf(cell, 0) === undefined &&
       !(this.journal.isWatched && cellExpiryMs(cell, 0) > 0)
     )

@@ -2,10 +2,7 @@ import { CassioError, isSerial, ReplicaOutcome } from '@cassiopeia/protocol'
 
 /** Maps the results of this node's store to the answers that a coordinator counts. */
 
-/**
- * The byte after a newer version's stamp in an answer, unless `RecentCells` disputes the write.
- * Earlier releases never send it, and indeed cannot tell.
- */
+/** The byte after a newer version's stamp in an answer, unless `RecentCells` disputes the write. */
 export const UNDISPUTED = 1
 
 /** A refusal that is reported to the sink, because `LocalReplica.write` has already returned. */

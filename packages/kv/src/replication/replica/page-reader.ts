@@ -9,11 +9,9 @@ import {
   keyspaceIdOfKey,
   type PackedPage,
   type PageParams,
-  type PageResult,
   packedSize,
   shareCqlPartition,
   spanOf,
-  unpackCells,
   WHOLE_BYTES_MAX,
   wantsHiddenKeys,
 } from '@cassiopeia/protocol'
@@ -124,7 +122,7 @@ export async function readPageByKey(
 }
 
 /**
- * Answers another node's request for a page, in the format that it asks for.
+ * Answers another node's request for a page.
  * @returns undefined if `method` is not a request for a page. @throws CassioError CASSIO_INVALID.
  */
 export function answerPage(
@@ -132,26 +130,11 @@ export function answerPage(
   method: string,
   params: unknown,
   bytesMax: number,
-): Promise<PackedPage | PageResult> | undefined {
+): Promise<PackedPage> | undefined {
   if (method !== 'page' && method !== 'page-by-key') return undefined
   const request = parsePageParams(params)
   const read = method === 'page' ? readPage : readPageByKey
-  const page = read(store, request, bytesMax)
-  return request.packed === true || method !== 'page' ? page : page.then(unpackPage)
-}
-
-/** Converts a page for nodes that do not know packed pages. */
-export function unpackPage({ cells, ends, until }: PackedPage): PageResult {
-  const views = unpackCells(cells)
-  const pairs: [number, Buffer][] = []
-  let bytes = 0
-  let at = 0
-  for (const cell of views) {
-    while (bytes >= ends.readUInt32BE(at + 4)) at += 8
-    pairs.push([ends.readUInt32BE(at), cell])
-    bytes += cell.length
-  }
-  return { cells: pairs, ...(until && { until }) }
+  return read(store, request, bytesMax)
 }
 
 /** Validates the parameters that another node has sent. @throws CassioError CASSIO_INVALID. */

@@ -34,7 +34,7 @@ import { isLater, type OpenPromise, type Promises } from './promises'
 /**
  * Stores Paxos promises durably, in the file `promises`:
  *
- *   0  4 B  magic 'CPRM', u16 format version, u16 flag: 1 once all nodes support SERIAL operations
+ *   0  4 B  magic 'CPRM', u16 format version, u16 1, which is not read
  *   8       one record for each promise, the oldest first:
  *      u32  CRC-32 of the rest of the record
  *      u16  bytes of the key
@@ -48,13 +48,14 @@ import { isLater, type OpenPromise, type Promises } from './promises'
  * The file's `Watermark` is its highest ballot, and then its size. So a new file keeps all records
  * of the old one, unless it has a higher ballot. Otherwise a crash could look like damage.
  */
-const HEADER = Buffer.from('4350524d00010000', 'hex')
+const HEADER = Buffer.from('4350524d00010001', 'hex')
 const BALLOT_AT = 10
 const KEY_AT = BALLOT_AT + STAMP_BYTES
 const FILE_BYTES_MAX = 1024 * 1024
 /** The low byte of the version. */
 const VERSION_AT = 5
-const UPGRADED_AT = 7
+/** The low byte of the last field. Earlier releases may have left 0 there. */
+const FLAG_AT = 7
 
 interface Batch {
   readonly promises: OpenPromise[]
@@ -67,6 +68,8 @@ export class PromiseLog {
   private waiting: Batch | undefined
   private writing: Promise<void> | undefined
   private closed = false
+  /** A node without atomic operations never needs the space, so the first write reserves it. */
+  private isPreallocated = false
   /** The promise with the highest ballot so far, and the highest one that the file has. */
   private highest: OpenPromise | undefined
   private highestWritten: OpenPromise | undefined
@@ -80,19 +83,10 @@ export class PromiseLog {
     /** undefined if a new file could not be written. The old file still has all promises. */
     private file: DiskFile | undefined,
     private bytes: number,
-    private isUpgraded: boolean,
     private readonly inline: InlineWrites | undefined,
     private readonly bytesMax: number,
     private readonly timers: Pick<Timers, 'soon'> | undefined,
   ) {}
-
-  /**
-   * Whether all nodes of the cluster have supported SERIAL operations at some time. From then on no
-   * node can run a release that lacks these operations.
-   */
-  get areAllUpgraded(): boolean {
-    return this.isUpgraded
-  }
 
   /**
    * Reads the file into `promises`.
@@ -112,14 +106,13 @@ export class PromiseLog {
     const kept = (await unlessMissing(disk.readFile(path))) ?? HEADER
     const records = [...decode(kept, path)]
     for (const promise of records) promises.add(promise)
-    const isUpgraded = kept[UPGRADED_AT] === 1
-    const begun = writeNewFile(disk, path, records, isUpgraded).catch((error) => {
+    const begun = writeNewFile(disk, path, records).catch((error) => {
       if (!isDiskFull(error)) throw error
       return { file: undefined, bytes: Number.POSITIVE_INFINITY }
     })
     const { file, bytes } = await begun
     const max = tuningOf(ports).threshold('replica.promise-log-bytes', FILE_BYTES_MAX, 256)
-    const rest = [isUpgraded, inline, max, ports.timers] as const
+    const rest = [inline, max, ports.timers] as const
     const log = new PromiseLog(disk, path, promises, isSynced, file, bytes, ...rest)
     log.highest = highestOf(records)
     log.highestWritten = log.highest
@@ -127,25 +120,9 @@ export class PromiseLog {
     return log
   }
 
-  /** Records that all nodes support SERIAL operations. */
-  keepUpgraded(): void {
-    if (this.isUpgraded) return
-    this.isUpgraded = true
-    // Makes `append` write a new file, whose header has the flag.
-    this.bytes = Number.POSITIVE_INFINITY
-    this.waiting ??= newBatch()
-    // If this write fails, the flag is written with the next Paxos promise.
-    this.waiting.kept.catch(() => {})
-    this.writing ??= this.write()
-  }
-
-  /**
-   * Resolves when the promise is durable. Promises of the same turn share one write. The caller has
-   * checked that all nodes support SERIAL operations.
-   */
+  /** Resolves when the promise is durable. Promises of the same turn share one write. */
   keep(promise: OpenPromise): Promise<void> {
     invariant(promise.ballot.length === STAMP_BYTES, 'a ballot is a stamp')
-    this.keepUpgraded()
     this.waiting ??= newBatch()
     this.waiting.promises.push(promise)
     const { kept } = this.waiting
@@ -192,11 +169,12 @@ export class PromiseLog {
       const open = [...(highest ? [highest] : []), ...this.promises.all()]
       const old = isHigher ? undefined : await unlessMissing(this.disk.readFile(this.path))
       const kept = [...decode(old ?? HEADER, this.path), ...open]
-      Object.assign(this, await writeNewFile(this.disk, this.path, kept, this.isUpgraded))
-      if (this.isSynced) await this.preallocate(this.file!)
+      Object.assign(this, await writeNewFile(this.disk, this.path, kept))
+      this.isPreallocated = false
     }
     const { file } = this
     invariant(file !== undefined, 'a log without a file begins a new one')
+    if (this.isSynced && !this.isPreallocated) await this.preallocate(file)
     const { inline } = this
     const bytes = records.length
     try {
@@ -222,6 +200,7 @@ export class PromiseLog {
 
   /** Pads the file with zeros, which mark the end. A file that does not grow syncs faster. */
   private async preallocate(file: DiskFile): Promise<void> {
+    this.isPreallocated = true
     // On a nearly full disk, other files need the space more.
     await file.preallocate(this.bytesMax).catch(() => file.truncate(this.bytes))
   }
@@ -255,7 +234,7 @@ function highestOf(promises: Iterable<OpenPromise>, known?: OpenPromise): OpenPr
 }
 
 function hasHeader(bytes: Buffer): boolean {
-  return bytes.subarray(0, UPGRADED_AT).equals(HEADER.subarray(0, UPGRADED_AT))
+  return bytes.subarray(0, FLAG_AT).equals(HEADER.subarray(0, FLAG_AT))
 }
 
 /**
@@ -276,14 +255,11 @@ async function writeNewFile(
   disk: Disk,
   path: string,
   promises: readonly OpenPromise[],
-  isUpgraded: boolean,
 ): Promise<{ readonly file: DiskFile; readonly bytes: number }> {
   const aside = `${path}.aside`
   await removeIfThere(disk, aside)
   const written = await disk.open(aside, 'create')
-  const header = Buffer.from(HEADER)
-  header[UPGRADED_AT] = Number(isUpgraded)
-  const parts = [header, encode(promises)]
+  const parts = [HEADER, encode(promises)]
   try {
     await written.append(parts)
     await syncFile(written)

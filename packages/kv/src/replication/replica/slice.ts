@@ -10,7 +10,6 @@ export interface SliceRange {
   readonly cellsMax: number
   /**
    * A filter for the cells of a CQL partition, as latin1: see `cell-rank.ts` of the package `cql`.
-   * Needs `FeatureLevel.filteredSlices`.
    */
   readonly rankBelow?: string | undefined
 }
@@ -27,7 +26,7 @@ export interface Slice {
   readonly ranges: readonly SliceRange[]
   /** The coordinator charges each replica's cells to this. If it throws, the slice fails. */
   readonly payer?: { charge(bytes: number): void } | undefined
-  /** The most bytes of the answer, instead of `SLICE_BYTES_MAX`. Needs `FeatureLevel.sizedSlices`. */
+  /** The most bytes of the answer, instead of `SLICE_BYTES_MAX`. */
   readonly bytesMax?: number | undefined
 }
 

@@ -1,4 +1,3 @@
-import type { CassioError } from '@cassiopeia/protocol'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import type { MoverPorts, ReplicaDamage } from './mover-ports'
 
@@ -20,9 +19,8 @@ export async function surveyDamage(
         ? ownDamage()
         : calls.call(view.peers[seat], 'replica-damage', {}, TIMEOUT_MS))) as ReplicaDamage
       if (Array.isArray(answer.partitions)) survey.set(seat, answer)
-    } catch (error) {
-      // Releases up to 0.5.0 lack the call.
-      if ((error as CassioError).code === 'CASSIO_INVALID') survey.set(seat, { partitions: [] })
+    } catch {
+      // The survey leaves out a holder that does not answer.
     }
   }
   await Promise.all([...seats].filter((seat) => view.isLive(seat)).map(ask))

@@ -139,7 +139,7 @@ export class PartitionCopier {
       const answer = isRemote
         ? await relay().fetchPage(view, source, request)
         : await calls.call(peer, 'page', request, timeoutMs)
-      const page = parsePageAnswer(answer, request)
+      const page = parsePageAnswer(answer)
       const { until } = page
       const cut = until?.isCut === true ? until : undefined
       const isLarge = staged.bytes + page.cells.length >= this.stagedBytesMin

@@ -123,7 +123,7 @@ export class StagedCopy {
     return (
       belongsTo(partition, partitionBits, hash, cell, 0) &&
       !stamper.isTooFarAhead(cell, CELL_STAMP_AT) &&
-      local.mayIngest(cell, partition, hash)
+      local.mayIngest(cell, partition)
     )
   }
 }

@@ -154,7 +154,7 @@ export class ChangeJournal {
   }
 
   /**
-   * Answers the call 'changes'. If there are no changes yet, it waits for one, but at most for
+   * Answers a feed of this node. If there are no changes yet, it waits for one, but at most for
    * `waitMs`.
    * @throws CassioError CASSIO_INVALID, CASSIO_CLOSED.
    */

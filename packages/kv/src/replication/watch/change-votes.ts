@@ -153,9 +153,7 @@ export class ChangeVotes {
     if (ms <= this.floorMs) return false
     // A late atomic change may still be new: a round that finds a proposal on one replica decides
     // it by writing it again.
-    return (
-      !isLate || (isAtomic === true && ms >= Math.max(this.options.sinceMs, this.options.resumedMs))
-    )
+    return !isLate || (isAtomic && ms >= Math.max(this.options.sinceMs, this.options.resumedMs))
   }
 
   /**

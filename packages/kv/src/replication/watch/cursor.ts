@@ -1,4 +1,4 @@
-import { CassioError, type ChangesCursor, pack, unpack } from '@cassiopeia/protocol'
+import { CassioError, type ChangesCursor, unpack } from '@cassiopeia/protocol'
 
 /**
  * The cursor of a watch, which the API calls `place`: the position that the watch has reached in
@@ -10,9 +10,9 @@ export interface WatchCursor {
   readonly sinceMs: number
   readonly nodes: ReadonlyMap<string, ChangesCursor>
   /**
-   * Which nodes `nodes` lists. It is set from feature level 2 on. With 'all', these are all members
-   * that the feed of a prefix follows. With 'key', they are just the replicas of one key, or of
-   * datacenters that are changing. A node that has not answered yet is at `UNANSWERED`.
+   * Which nodes `nodes` lists. With 'all', these are all members that the feed of a prefix follows.
+   * With 'key', they are just the replicas of one key, or of datacenters that are changing. A node
+   * that has not answered yet is at `UNANSWERED`. Cursors from below feature level 2 have no scope.
    */
   readonly scope?: 'all' | 'key' | undefined
   /** Only after decoding: members not in `nodes` are at the start of a journal of this name. */
@@ -47,7 +47,7 @@ export const UNANSWERED: ChangesCursor = Object.freeze({ journal: '00000000', nu
  * The text is base64url of one of these forms:
  *
  *   long    MessagePack [1, sinceMs, [[node id, journal, number], …]]: 81 characters for each node.
- *           Release 0.1 reads no other form.
+ *           It is never written.
  *   short   u8 2, f64 sinceMs, and for each node the first 5 bytes of its id, the first 4 of its
  *           journal's name, and the number as a varint (LEB128): 14 to 16 characters for each node.
  *   key     like short with u8 3, for the scope 'key'.
@@ -56,7 +56,7 @@ export const UNANSWERED: ChangesCursor = Object.freeze({ journal: '00000000', nu
  *   dated   like sparse with u8 6, and with the `MapCheckpoint` after that name: u32 and u32.
  *   counted like dated with u8 5, and an unused byte in place of the epoch. It is never written.
  *
- * The first three forms store their `MapCheckpoint` where releases up to 0.4.0 overlook it. A long
+ * The first three forms are older than the `MapCheckpoint`, so they have no field for it. A long
  * cursor has [departed, epoch] as a fourth item. A short or key cursor lists its first node twice;
  * the first of these entries has the epoch in place of the journal, and `departed` as its number.
  *
@@ -76,24 +76,8 @@ const DATED = 6
 const MEMBERSHIP_BYTES: Readonly<Record<number, number>> = { [COUNTED]: 5, [DATED]: 8 }
 const ID_BYTES = 5
 const JOURNAL_BYTES = 4
-/**
- * The limit for a cursor in the long form: HTTP headers may have 16 KiB in total, and some proxies
- * accept only 8 KiB.
- */
-const LONG_CHARACTERS_MAX = 6_000
 
-/** @param areShortKnown Whether all nodes of the cluster can read short cursors. */
-export function encodeCursor(cursor: WatchCursor, areShortKnown: boolean): string {
-  if (areShortKnown) return encodeShort(cursor)
-  const entries = [...cursor.nodes].map(([id, { journal, number }]) => [id, journal, number])
-  const { sinceMs, membership } = cursor
-  const counts = membership === undefined ? [] : [[membership.departed, membership.epoch]]
-  const text = pack([LONG, sinceMs, entries, ...counts]).toString('base64url')
-  // A long cursor of this size would not fit into an HTTP header.
-  return text.length > LONG_CHARACTERS_MAX ? encodeShort(cursor) : text
-}
-
-function encodeShort({ sinceMs, nodes, scope, membership }: WatchCursor): string {
+export function encodeCursor({ sinceMs, nodes, scope, membership }: WatchCursor): string {
   const head = Buffer.alloc(9)
   head[0] = scope === undefined ? SHORT : scope === 'key' ? KEY : SPARSE
   head.writeDoubleBE(sinceMs, 1)

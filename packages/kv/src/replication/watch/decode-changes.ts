@@ -31,7 +31,7 @@ export function hasCopies(
 }
 
 /**
- * Decodes a member's answer to the call 'changes'. Each change comes with its key's replicas.
+ * Decodes a member's changes. Each change comes with its key's replicas.
  * @param view This node's cluster map. Its placement must be at least as new as the member's.
  */
 export function* decodeChanges(
@@ -47,9 +47,8 @@ export function* decodeChanges(
     if (mark === ChangeMark.copied) continue
     const stamp = stampText(cell, CELL_STAMP_AT)
     const isLate = (mark & ChangeMark.late) !== 0
-    const isAtomic = rounds && (mark & ChangeMark.atomic) !== 0
-    // Nodes of earlier releases mark a change as late whenever its ballot is not its stamp.
-    let ballot = isAtomic === undefined && isLate ? undefined : stamp
+    const isAtomic = (mark & ChangeMark.atomic) !== 0
+    let ballot = stamp
     let parent: string | undefined
     if (isAtomic) {
       ballot = stampText(rounds!, roundAt)
@@ -61,7 +60,7 @@ export function* decodeChanges(
     const isHolder = row.holders.includes(seat) && isCounted(replicas, replica)
     // A joining node counts in Paxos rounds, but may lack earlier changes, so its plain writes are
     // skipped. Other nodes that are not replicas now may have been so when they got the change.
-    if (isAtomic === false && row.move?.joiner === seat) continue
+    if (!isAtomic && row.move?.joiner === seat) continue
     const isValueless = (mark & ChangeMark.valueless) !== 0
     const change = { cell, isValueless, replica, stamp, isAtomic, isLate, isHolder, ballot, parent }
     yield [row.scheme === undefined ? change : inDatacenters(change, mark, row, level), replicas]

@@ -1,13 +1,6 @@
 import { forEachLimited, Sleeper } from '@cassiopeia/env'
 import type { ChangesCursor } from '@cassiopeia/protocol'
-import {
-  BoundedMap,
-  cellKey,
-  isTombstone,
-  NO_STAMP,
-  unpackCells,
-  versionOf,
-} from '@cassiopeia/protocol'
+import { BoundedMap, cellKey, unpackCells, versionOf } from '@cassiopeia/protocol'
 import type { FeedPorts } from './feed'
 
 /** A polled member waits this long for a key to expire, before it answers that none has. */
@@ -103,10 +96,7 @@ export class ExpiryFeed {
     this.followed.delete(seat)
   }
 
-  /**
-   * @returns the cursor for the next request, or undefined if this request has failed. Requests to
-   * nodes of an earlier release always fail.
-   */
+  /** @returns the cursor for the next request, or undefined if this request has failed. */
   private async ask(
     seat: number,
     from: ChangesCursor | undefined,
@@ -145,9 +135,7 @@ export class ExpiryFeed {
   }
 
   private isNew(report: Buffer): boolean {
-    const version = versionOf(report, 0)
-    if (version === NO_STAMP) return true
-    const name = version + cellKey(report, 0).toString('latin1')
+    const name = versionOf(report, 0) + cellKey(report, 0).toString('latin1')
     if (this.reported.has(name)) return false
     this.reported.set(name, true)
     return true
@@ -163,8 +151,5 @@ export class ExpiryFeed {
 
 /** Whether a key's current cell agrees that the reported version was its last. */
 function confirms(current: Buffer, report: Buffer): boolean {
-  const version = versionOf(report, 0)
-  // Nodes of earlier releases report no version.
-  if (version === NO_STAMP) return isTombstone(current, 0)
-  return versionOf(current, 0) <= version
+  return versionOf(current, 0) <= versionOf(report, 0)
 }

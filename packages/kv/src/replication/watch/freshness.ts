@@ -19,14 +19,11 @@ interface Witness {
   coveredMs: number
   /** The end of the latest time span for which the member has lost its changes. */
   lostUntilMs: number
-  /**
-   * The member's wall clock minus this node's monotonic clock. Undefined if the member is silent,
-   * or runs an earlier release.
-   */
+  /** The member's wall clock minus this node's monotonic clock. Undefined if it is silent. */
   offsetMs: number | undefined
 }
 
-/** A member's answer to the call 'changes'. */
+/** A member's answer to a request for its changes. */
 export interface JournalAnswer {
   readonly askedMs: number
   /** Whether the answer has reached its size limit, so that more changes may be waiting. */

@@ -65,8 +65,6 @@ import {
  * one replica of every quorum. Then any earlier acknowledged write is in the journal of one of
  * these replicas, and has been shown first. So no acknowledged write is skipped.
  *
- * Nodes of earlier releases do not say which changes are atomic, so all their changes need a proof.
- *
  * Rejected: having coordinators announce their decisions. That costs a message for each round, and
  * a coordinator that is lost after its answer would take the decision with it.
  *
@@ -91,8 +89,7 @@ export interface Change {
 export interface ReplicaChange extends Change {
   readonly replica: string
   readonly stamp: StampText
-  /** Undefined if the replica runs an earlier release. */
-  readonly isAtomic: boolean | undefined
+  readonly isAtomic: boolean
   /** The change is atomic, but needs no proof: see rule 10. */
   readonly isDecided?: boolean
   /** Another datacenter may have acknowledged the change long before it came here. */
@@ -136,7 +133,7 @@ interface Version extends Change, Sighting {
   readonly age: number
   /** At this time, the replica that first showed the version did not have it yet. */
   readonly absentMs: number
-  isAtomic: boolean | undefined
+  isAtomic: boolean
   isProven: boolean
   /** Whether the version was first seen in a later round, a hint or a read. */
   isIndirect: boolean
@@ -218,14 +215,13 @@ export class KeyVersions {
     if (stamp <= this.lastReported || hasLost) return
     const version = this.find(stamp) ?? this.insert(change, age, nowMs)
     // A round that changes nothing rewrites a plain version. That version stays plain.
-    if (change.isDecided) version.isAtomic = false
-    if (version.isAtomic !== false) version.isAtomic = change.isAtomic ?? version.isAtomic
+    if (change.isDecided || !change.isAtomic) version.isAtomic = false
     if (parent !== undefined && parent < stamp) version.parent = parent
     const takers = version.takers.get(ballot) ?? new Set()
     version.takers.set(ballot, takers.add(replica))
     // Every round needs a majority of the present replicas, so joining nodes do not matter here.
     const votes = [...takers].filter((id) => isCounted(replicas, id)).length
-    const isSafe = version.isAtomic === false && votes >= quorum(replicas.factor)
+    const isSafe = !version.isAtomic && votes >= quorum(replicas.factor)
     if (ballot !== undefined && replicas.isMajority(takers)) this.onDecided(version, ballot)
     else if (version.isProven || isSafe) this.prove(version)
   }
@@ -379,7 +375,7 @@ export class KeyVersions {
       absentMs: this.journals.coveredMs(change.replica),
       isAtomic,
       isProven: false,
-      isIndirect: isAtomic === true && (isLate || momentOf(ballot) !== momentOf(stamp)),
+      isIndirect: isAtomic && (isLate || momentOf(ballot) !== momentOf(stamp)),
       isPolled: false,
       parent: undefined,
       takers: new Map(),
@@ -397,5 +393,5 @@ export function isCounted({ counted }: Replicas, id: string): boolean {
 }
 
 function needsProof({ isAtomic, isProven }: Version): boolean {
-  return isAtomic !== false && !isProven
+  return isAtomic && !isProven
 }

@@ -110,7 +110,7 @@ export class SharedPoll {
     private readonly ports: SharedPollPorts,
   ) {}
 
-  /** Like the call 'changes', but an empty answer may come before `waitMs` has passed. */
+  /** Like `ChangeJournal.answer`, but an empty answer may come before `waitMs` has passed. */
   ask(params: ChangesParams): Promise<FeedAnswer> {
     invariant(!this.isEnded, 'a session that has ended gets no questions')
     return new Promise((resolve, reject) => {

@@ -2,7 +2,6 @@ import {
   ChangeMark,
   type ChangesAnswer,
   type ChangesCursor,
-  type ChangesParams,
   isCount,
   isListOf,
   type PollAnswer,
@@ -14,20 +13,14 @@ import { fieldsOf, PeerInterface } from '../../cluster/topology/peer-interface'
 
 /** A member whose changes a feed follows. */
 export interface WatchPeer {
-  changes(call: ChangesParams): Promise<ChangesAnswer>
   poll(call: PollParams): Promise<PollAnswer>
 }
 
 /** A call times out this long after `waitMs`, the time for which the member waits for changes. */
 const GRACE_MS = 2_000
 
-/** The calls by which feeds follow the journals of members. */
+/** The call by which feeds follow the journals of members. */
 export const WATCH_PEERS = new PeerInterface<WatchPeer>({
-  changes: {
-    method: 'changes',
-    timeoutMs: ({ waitMs }) => waitMs + GRACE_MS,
-    isAnswer: areChanges,
-  },
   poll: {
     method: 'poll',
     timeoutMs: ({ waitMs }) => waitMs + GRACE_MS,
@@ -60,7 +53,7 @@ function isQuestion(value: unknown): boolean {
 function areChanges(answer: unknown): boolean {
   const { next, cells, marks, rounds } = fieldsOf<ChangesAnswer>(answer)
   if (!(cells instanceof Uint8Array && marks instanceof Uint8Array)) return false
-  return next !== undefined && (rounds === undefined || areRounds(rounds, marks))
+  return next !== undefined && areRounds(rounds, marks)
 }
 
 function areRounds(rounds: unknown, marks: Uint8Array): boolean {

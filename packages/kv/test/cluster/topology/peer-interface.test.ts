@@ -18,7 +18,7 @@ const REPAIR_METHODS = [
 const INTERFACES = [
   ['repair', REPAIR, REPAIR_METHODS],
   ['leader', LEADER, ['members', 'join', 'access', 'move-report', 'move-damage']],
-  ['watch', WATCH_PEERS, ['changes', 'poll']],
+  ['watch', WATCH_PEERS, ['poll']],
 ] as const
 
 type Methods = Record<string, (call: unknown) => Promise<unknown>>
@@ -106,10 +106,17 @@ test('calls between nodes: a report without versions: is refused before the lead
   await expect(answer({ partitions: [1], versions: [2] })).resolves.toBeNull()
 })
 
-test('calls between nodes: a call for changes: times out only after the wait that it asks for', async () => {
+test('calls between nodes: a poll: times out only after the wait that it asks for', async () => {
   const call = jest.fn(async () => ({}))
-  const params = { filter: { expired: true }, waitMs: 5_000 } as const
-  const answer = WATCH_PEERS.remote({ call }, LATEST).changes(params)
+  const params = {
+    follower: 'a',
+    session: 's',
+    number: 0,
+    questions: [],
+    withdrawn: [],
+    waitMs: 5_000,
+  }
+  const answer = WATCH_PEERS.remote({ call }, LATEST).poll(params)
   await expect(answer).rejects.toMatchObject({ code: 'CASSIO_PROTOCOL' })
-  expect(call).toHaveBeenCalledWith(LATEST, 'changes', params, 7_000)
+  expect(call).toHaveBeenCalledWith(LATEST, 'poll', params, 7_000)
 })

@@ -1,36 +1,24 @@
-import { CassioError, cellBytes, cellKey, unpackCells, writeCell } from '@cassiopeia/protocol'
+import { CassioError, cellBytes, writeCell } from '@cassiopeia/protocol'
 import { parsePageAnswer } from '../../../src/replication/coordinator/scans/scan-messages'
-import { unpackPage } from '../../../src/replication/replica/page-reader'
+import { encodeEnds } from '../../../src/replication/replica/page-reader'
+
+const CELL_BYTES = cellBytes(1, 1)
 
 function cellOf(key: string): Buffer {
-  const cell = Buffer.alloc(cellBytes(key.length, 1))
+  const cell = Buffer.alloc(CELL_BYTES)
   writeCell(cell, 0, Buffer.from(key), Buffer.from('v'), 0, 0)
   return cell
 }
 
-const plain = {
-  cells: [
-    [3, cellOf('a')],
-    [3, cellOf('c')],
-    [9, cellOf('b')],
-  ] as [number, Buffer][],
-  until: { partition: 9, afterKey: Buffer.from('b') },
-}
-
 describe('scan messages', () => {
-  it('scan messages: the plain page of an earlier node: the same as packed, and back', () => {
-    const packed = parsePageAnswer(plain, {})
-    expect(unpackCells(packed.cells).map((cell) => cellKey(cell, 0).toString())).toEqual([...'acb'])
-    expect(unpackPage(packed)).toEqual(plain)
-    expect(parsePageAnswer(packed, {})).toBe(packed)
+  const cells = Buffer.concat([...'acb'].map(cellOf))
+  const ends = encodeEnds([3, 2 * CELL_BYTES, 9, 3 * CELL_BYTES])
+
+  it('scan messages: a valid page: is returned as it is', () => {
+    const page = { cells, ends, until: { partition: 9, afterKey: Buffer.from('b') } }
+    expect(parsePageAnswer(page)).toBe(page)
   })
 
-  it('scan messages: a plain page with keys out of the range: its sender does not know ranges', () => {
-    const { cells } = parsePageAnswer(plain, { from: Buffer.from('b'), to: Buffer.from('c') })
-    expect(unpackCells(cells)).toEqual([cellOf('b')])
-  })
-
-  const { cells, ends } = parsePageAnswer(plain, {})
   it.each<[string, unknown]>([
     ['null', null],
     ['cells of text', { cells: 'cells', ends }],
@@ -38,8 +26,8 @@ describe('scan messages', () => {
     ['cells without a partition', { cells, ends: ends.subarray(0, 8) }],
     ['ends within a cell', { cells, ends: Buffer.from('0000000300000005', 'hex') }],
     ['a place of text', { cells, ends, until: { partition: 1, afterKey: 'b' } }],
-    ['a damaged cell', { cells: [[1, Buffer.alloc(40)]] }],
+    ['a damaged cell', { cells: Buffer.alloc(40), ends: encodeEnds([1, 40]) }],
   ])('scan messages: %s: CASSIO_PROTOCOL', (_, page) => {
-    expect(() => parsePageAnswer(page, {})).toThrow(CassioError)
+    expect(() => parsePageAnswer(page)).toThrow(CassioError)
   })
 })

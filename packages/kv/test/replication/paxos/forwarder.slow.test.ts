@@ -90,7 +90,6 @@ test('forwarder: a Redis command meets faults: it runs here only if it was not d
     [lost('CASSIO_CLOSED'), false],
     [lost('CASSIO_PROTOCOL'), false],
     [lost('CASSIO_INTERNAL'), false],
-    [lost('CASSIO_OVERLOADED', 'too many answers are waiting to be read'), false],
   ]
   await withCluster(THREE, async (cluster) => {
     const origin = (meetingNodeIn(cluster) + 1) % 3

@@ -1,5 +1,4 @@
 import type { CassioClient } from '@cassiopeia/client'
-import { FeatureLevel } from '@cassiopeia/protocol'
 import type { NodeOptions, SimulatedCluster } from '@cassiopeia/server'
 import { insideOf } from '../../../../../test/inside'
 import { deepTest } from '../../../../../test/tiers'
@@ -181,25 +180,6 @@ test('repair: a client gave one stamp to two values, and one expires: replicas b
     expect((await cluster.run(contentsOf(cluster, 1))).get('key')).toBe('b')
   }))
 
-test('repair: proven cells were missed below feature level 2: the next comparison is full', () =>
-  withNodes({ ...MANUAL, featureLevelMax: FeatureLevel.baseline }, async (cluster, client) => {
-    const partitions = [partitionOfKey('key-0')]
-    const restart = async (node: number, featureLevelMax: number) => {
-      cluster.kill(node)
-      await cluster.run(cluster.restart(node, { featureLevelMax }))
-      await cluster.advance(3_000)
-    }
-    await fill(cluster, client, 1)
-    await cluster.run(client.repair({ partitions }))
-    await lose(cluster, 1, 'key-0')
-    await restart(1, FeatureLevel.baseline)
-    expect(await cluster.run(client.repair({ partitions }))).toMatchObject({ verified: 0 })
-    for (const node of NODES) await restart(node, FeatureLevel.partialRepair)
-    await cluster.advance(5_000)
-    const summary = await cluster.run(client.repair({ partitions }))
-    expect(summary).toMatchObject({ verified: 1, cells: 1 })
-  }))
-
 deepTest('repair: a quiet cluster: the space of deleted values is freed', () =>
   withNodes({ ...MANUAL, memtableBytes: 256 * 1_024 }, async (cluster, client) => {
     const keys = Array.from({ length: 20 }, (_, i) => `key-${i}`)
@@ -273,24 +253,3 @@ test('repair: one clock was set back, or a disk was replaced: the next compariso
     await cluster.advance(5_000)
     expect([await fullOf(nodes), await fullOf(nodes)]).toEqual([PARTITIONS, 0])
   }))
-
-deepTest('repair: the feature level rises meanwhile: comparisons go on, and become partial', () =>
-  withNodes({ ...AUTOMATIC, featureLevelMax: FeatureLevel.baseline }, async (cluster, client) => {
-    await fill(cluster, client, 20)
-    await cluster.advance(5_000)
-    expect(comparisons(cluster).partial).toBe(0)
-    expect(sum((i) => storeOf(cluster, i).stats().flushes)).toBeGreaterThan(0)
-    for (const node of NODES) {
-      cluster.kill(node)
-      await cluster.run(client.del(`key-${node}`))
-      await cluster.run(cluster.restart(node, { featureLevelMax: FeatureLevel.partialRepair }))
-      await cluster.advance(3_000)
-    }
-    await cluster.advance(5_000)
-    expect(comparisons(cluster).partial).toBeGreaterThan(PARTITIONS)
-    expect(await cluster.run(client.repair({ full: true }))).toMatchObject({
-      ...VERIFIED,
-      cells: 0,
-    })
-  }),
-)

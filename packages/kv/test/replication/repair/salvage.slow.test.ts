@@ -1,6 +1,5 @@
 import type { CassioClient } from '@cassiopeia/client'
 import { sleep } from '@cassiopeia/env'
-import { FeatureLevel } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '@cassiopeia/server'
 import { insideOf } from '../../../../../test/inside'
 import { deepOnly, deepTest } from '../../../../../test/tiers'
@@ -221,20 +220,6 @@ deepTest('salvage: the intact replica is being removed: it stays until a cancel'
       await cluster.run(cluster.members.cancel())
       await cluster.advance(60_000)
       expect([...(await cluster.run(contentsOf(cluster, 0))).keys()].sort()).toEqual(OLD.toSorted())
-    },
-  )
-})
-
-test('salvage: a member may run 0.4.0: the row does not move', async () => {
-  const options = { ...node, featureLevelMax: FeatureLevel.salvage - 1 }
-  const datacenters = { east: 1, west: 1 }
-  await withCluster(
-    { datacenters, seed: 1, node: { ...options, home: 'east' } },
-    async (cluster) => {
-      await damageOld(cluster, [1])
-      await cluster.advance(12_000)
-      expect(await cluster.run(storeOf(cluster, 1).damagedPartitions())).toEqual(PARTITIONS)
-      expect(rowsOf(cluster).size).toBe(0)
     },
   )
 })

@@ -7,6 +7,7 @@ import {
   type WatchCursor,
   withWholeIds,
 } from '../../../src/replication/watch/cursor'
+import { longCursor } from './long-cursor'
 
 /** `CASSIO_TEST_SEED=7 npx jest packages/kv/test/replication/watch/cursor` repeats one. */
 const SEED = chooseSeed()
@@ -29,8 +30,8 @@ describe('watch: cursors', () => {
     for (let i = 0; i < 300; i += 1) {
       const cursor = drawCursor(random, random.below(20))
       const ids = [...cursor.nodes.keys()]
-      expect(withWholeIds(decodeCursor(encodeCursor(cursor, false)), ids)).toEqual(cursor)
-      const short = withWholeIds(decodeCursor(encodeCursor(cursor, true)), [...ids, 'another'])
+      expect(withWholeIds(decodeCursor(longCursor(cursor)), ids)).toEqual(cursor)
+      const short = withWholeIds(decodeCursor(encodeCursor(cursor)), [...ids, 'another'])
       expect(short.sinceMs).toBe(cursor.sinceMs)
       expect([...short.nodes.keys()]).toEqual(ids)
       for (const [id, { journal, number }] of short.nodes) {
@@ -40,14 +41,12 @@ describe('watch: cursors', () => {
     }
   })
 
-  test('hundreds of nodes: the id of an event fits into a header, also beside old nodes', () => {
+  test('hundreds of nodes: the id of an event fits into a header', () => {
     const random = new KeyedRandom(1, 'large')
     const { sinceMs, nodes } = drawCursor(random, 500)
     const busy = [...nodes].map(([id, cursor]) => [id, { ...cursor, number: 1_000_000 }] as const)
     const cursor = { sinceMs, nodes: new Map(busy) }
-    for (const areShortKnown of [true, false]) {
-      expect(encodeCursor(cursor, areShortKnown).length).toBeLessThan(8_192)
-    }
+    expect(encodeCursor(cursor).length).toBeLessThan(8_192)
   })
 
   test(`sparse: lists only journals that differ, and loses nothing: CASSIO_TEST_SEED=${SEED}`, () => {
@@ -65,7 +64,7 @@ describe('watch: cursors', () => {
       }
       const membership = i % 2 ? { departed: random.below(70_000), epoch: i * 999 } : undefined
       const cursor = { sinceMs, nodes, scope: 'all', membership } as const
-      const text = encodeCursor(cursor, true)
+      const text = encodeCursor(cursor)
       const listed = [...nodes.values()].filter((each) => each !== unchanged).length
       expect(text.length).toBeLessThanOrEqual(28 + 23 * listed)
       expect(decodeCursor(text).membership).toEqual(membership)
@@ -76,15 +75,15 @@ describe('watch: cursors', () => {
   })
 
   test.each([
-    ['long', undefined, false],
-    ['short', undefined, true],
-    ['of a key', 'key', true],
-  ] as const)('%s: has its membership', (_, scope, isShort) => {
+    ['long', undefined, longCursor],
+    ['short', undefined, encodeCursor],
+    ['of a key', 'key', encodeCursor],
+  ] as const)('%s: has its membership', (_, scope, encode) => {
     const membership = { departed: 300, epoch: 2 ** 32 - 1 }
     for (const count of [1, 3]) {
       const cursor = { ...drawCursor(new KeyedRandom(count, 'membership'), count), scope }
-      const plain = decodeCursor(encodeCursor(cursor, isShort))
-      const dated = decodeCursor(encodeCursor({ ...cursor, membership }, isShort))
+      const plain = decodeCursor(encode(cursor))
+      const dated = decodeCursor(encode({ ...cursor, membership }))
       expect(dated).toEqual({ ...plain, membership })
     }
   })
@@ -92,7 +91,7 @@ describe('watch: cursors', () => {
   test('of a key: keeps a replica that has left the cluster', () => {
     const cursor = { ...drawCursor(new KeyedRandom(1, 'key'), 3), scope: 'key' } as const
     const [left, ...ids] = cursor.nodes.keys()
-    const { scope, nodes } = withWholeIds(decodeCursor(encodeCursor(cursor, true)), ids)
+    const { scope, nodes } = withWholeIds(decodeCursor(encodeCursor(cursor)), ids)
     expect([scope, ...nodes.keys()]).toEqual(['key', left!.replace('-', '').slice(0, 10), ...ids])
   })
 

@@ -1,7 +1,6 @@
 import type { CassioClient } from '@cassiopeia/client'
 import {
   CELL_STAMP_AT,
-  ChangeMark,
   cellBytes,
   cellKey,
   cellValue,
@@ -51,16 +50,6 @@ async function follow(
   return events
 }
 
-/** Makes a node show its journal as earlier versions do. */
-function makeEarlier(cluster: SimulatedCluster, node: number): void {
-  const { journals } = cluster.node(node).watches
-  const changes = journals.changes.bind(journals)
-  jest.spyOn(journals, 'changes').mockImplementation(async (params) => {
-    const { rounds: _, epoch: __, rowsEpoch: ___, marks, ...rest } = await changes(params)
-    return { ...rest, marks: Buffer.from(marks.map((mark) => mark & ~ChangeMark.atomic)) }
-  })
-}
-
 function hideJournal(cluster: SimulatedCluster, node: number): void {
   const { journals } = cluster.node(node).watches
   jest.spyOn(journals, 'changes').mockRejectedValue(new Error('unreachable'))
@@ -88,14 +77,8 @@ async function scanned(client: CassioClient): Promise<string[]> {
   return entries
 }
 
-test.each([
-  ['all nodes are current', []],
-  ['one runs an earlier version', [1]],
-  ['two run an earlier version', [1, 2]],
-])('watch: SET NX competes through three nodes, %s: only winners are shown', async (_, earlier) => {
-  const options = earlier.length > 0 ? { node: { featureLevelMax: 0 } } : {}
-  await withCluster({ seed: 1, ...options }, async (cluster) => {
-    for (const node of earlier) makeEarlier(cluster, node)
+test('watch: SET NX competes through three nodes: only winners are shown', async () => {
+  await withCluster({ seed: 1 }, async (cluster) => {
     const { simulation } = cluster
     const mirror = (await connectClient(cluster)).mirror('seat:')
     await cluster.run(mirror.ready)

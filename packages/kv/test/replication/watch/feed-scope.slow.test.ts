@@ -10,11 +10,11 @@ import {
 } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '@cassiopeia/server'
 import { replace } from '../../../../../test/sim/planted/planted-bug'
-import { byTier, deepOnly, deepTest } from '../../../../../test/tiers'
+import { byTier, deepTest } from '../../../../../test/tiers'
 import { ClusterView } from '../../../src/cluster/topology/cluster-view'
 import { applyChange } from '../../../src/cluster/topology/map-change'
 import { ChangeJournal } from '../../../src/replication/watch/change-journal'
-import { decodeCursor } from '../../../src/replication/watch/cursor'
+import { decodeCursor, encodeCursor, withWholeIds } from '../../../src/replication/watch/cursor'
 import type { Feed, FeedPorts } from '../../../src/replication/watch/feed'
 import { FeedScope, rowOfKey } from '../../../src/replication/watch/feed-scope'
 import { ANSWER_BYTES_MAX } from '../../../src/replication/watch/recorder'
@@ -125,9 +125,9 @@ class Scene {
 async function play(
   replicationFactor: number,
   body: (scene: Scene) => Promise<void>,
-  { isPrefix = false, featureLevelMax = FEATURE_LEVEL_MAX, skippedKeys = 0 } = {},
+  { isPrefix = false, skippedKeys = 0 } = {},
 ): Promise<string[]> {
-  const node = { replicationFactor, partitionBits: 10, featureLevelMax }
+  const node = { replicationFactor, partitionBits: 10 }
   const options = { nodes: replicationFactor + 2, node }
   let events: string[] | undefined
   await withCluster({ ...options, seed: 'feed scope' }, async (cluster) => {
@@ -147,7 +147,7 @@ async function play(
     await cluster.advance(17_000)
     events = scene.events
   })
-  const again = { isPrefix, featureLevelMax, skippedKeys: skippedKeys + 1 }
+  const again = { isPrefix, skippedKeys: skippedKeys + 1 }
   return events ?? play(replicationFactor, body, again)
 }
 
@@ -242,20 +242,6 @@ describe('watch of one key', () => {
     expect(events).toEqual(['seen'])
   })
 
-  test('watch of one key: one map brings a move and feature level 2: the former holder is drained', () => {
-    const key = Buffer.from('k')
-    const map = { ...makeMap('abc', 1), featureLevel: 1 }
-    const before = new ClusterView(map, map.seats[0]!, new Map())
-    const [former] = rowOfKey(before, key).holders as [number]
-    const row = { holders: [(former + 1) % 3], factor: 1 }
-    const rows = [[partitionOf(keyHash(key, 0, key.length), BITS), row] as const]
-    const moved = applyChange(map, { epoch: map.epoch, rows, featureLevel: 2 })
-    const scope = new FeedScope({ key }, undefined)
-    scope.setView(before, 0)
-    scope.setView(new ClusterView(moved, map.seats[0]!, new Map(), before), 1)
-    expect([...scope.ids]).toEqual([map.seats[row.holders[0]!], map.seats[former]])
-  })
-
   test.each(SCENES)('watch of one key: %s', async (_, run, expected) => {
     expect(await run()).toEqual(expected)
   })
@@ -273,11 +259,10 @@ describe('watch of one key', () => {
   )
 })
 
-describe.each([
-  ['watch of a prefix', { isPrefix: true }],
-  ['watch of one key at feature level 1', { featureLevelMax: 1 }],
-])('%s', (name, terms) => {
-  test(`${name}: the former replica is late, also after a cursor: no change is skipped`, async () => {
+describe('watch of a prefix', () => {
+  const terms = { isPrefix: true }
+
+  test(`the former replica is late, also after a cursor: no change is skipped`, async () => {
     const all = ['first', 'before', 'after']
     const body = async (scene: Scene) => {
       const { cluster, cursor } = scene
@@ -304,7 +289,7 @@ describe.each([
   test.each([
     ['has shown all: no gap', false, ['before', 'after']],
     ['has not shown a change: a gap', true, ['gap', 'after']],
-  ])(`${name}: the only replica leaves the cluster, and %s`, async (_, isLate, expected) => {
+  ])(`the only replica leaves the cluster, and %s`, async (_, isLate, expected) => {
     const body = async (scene: Scene) => {
       if (isLate) scene.delayPolls(scene.replicas[0]!)
       await scene.cluster.advance(2_100)
@@ -317,28 +302,22 @@ describe.each([
 
   test.each<readonly [number, string]>([
     [1, 'gap'],
-    // Below feature level 2, nothing shows that the factor was not lower in between.
-    ...('isPrefix' in terms
-      ? [[SAFE_FACTOR, 'missed'] as const]
-      : deepOnly([3, 'gap missed'] as const)),
-  ])(
-    `${name}: one of %d replicas leaves after a cursor: the events are '%s'`,
-    async (factor, events) => {
-      const body = async (scene: Scene) => {
-        await scene.cluster.advance(2_100)
-        scene.stop()
-        await scene.set('missed')
-        await scene.cluster.run(scene.cluster.drain(scene.replicas[0]!))
-        await scene.watch(0, scene.cursor)
-        await scene.cluster.advance(5_000)
-        // The next cursor knows of the departure.
-        const next = scene.cluster.node(0).watches.textOf(scene.watcher!.take().cursor)
-        scene.stop()
-        await scene.watch(0, next)
-      }
-      expect(await play(factor, body, terms)).toEqual(events.split(' '))
-    },
-  )
+    [SAFE_FACTOR, 'missed'],
+  ])(`one of %d replicas leaves after a cursor: the events are '%s'`, async (factor, events) => {
+    const body = async (scene: Scene) => {
+      await scene.cluster.advance(2_100)
+      scene.stop()
+      await scene.set('missed')
+      await scene.cluster.run(scene.cluster.drain(scene.replicas[0]!))
+      await scene.watch(0, scene.cursor)
+      await scene.cluster.advance(5_000)
+      // The next cursor knows of the departure.
+      const next = scene.cluster.node(0).watches.textOf(scene.watcher!.take().cursor)
+      scene.stop()
+      await scene.watch(0, next)
+    }
+    expect(await play(factor, body, terms)).toEqual(events.split(' '))
+  })
 })
 
 describe('watch of one key: it moves, and then the feature level rises', () => {
@@ -349,14 +328,7 @@ describe('watch of one key: it moves, and then the feature level rises', () => {
   const row = { holders: [(former + 1) % 3], factor: 1 }
   const rows = [[partitionOf(keyHash(key, 0, key.length), BITS), row] as const]
   const moved = applyChange(map, { epoch: map.epoch, rows })
-  const raised = applyChange(moved, { epoch: moved.epoch, featureLevel: 2 })
-
-  test('a running feed: the former holder is drained', () => {
-    const scope = new FeedScope({ key }, undefined)
-    for (const each of [map, moved, raised]) scope.setView(viewOf(each), each.epoch)
-    expect(scope.ids).toContain(map.seats[former])
-    expect(scope.coversWrites((id) => id !== map.seats[former])).toBe(false)
-  })
+  const raised = applyChange(moved, { epoch: moved.epoch, featureLevel: FEATURE_LEVEL_MAX })
 
   test('a cursor from before: the former holder is drained', () => {
     const nodes = new Map(map.seats.map((id) => [id, { journal: '12345678', number: 0 }]))
@@ -502,28 +474,23 @@ describe('watch of a prefix: maps that the feed has not seen', () => {
     expect(scope.membership?.epoch).toBe(map.epoch + 1)
   })
 
-  deepTest.each([
-    ['a prefix', { isPrefix: true }],
-    ['one key at feature level 1', { featureLevelMax: 1 }],
-  ])(
-    '%s: the key moves away and back before the maps come: no change is skipped',
-    async (_, terms) => {
-      const body = async (scene: Scene) => {
-        const [first] = scene.replicas as [number]
-        const releasePolls = scene.delayPolls(3 - first)
-        await scene.cluster.advance(2_100)
-        const releaseMaps = scene.delayMaps()
-        await scene.move()
-        await scene.set('elsewhere')
-        await scene.move(first)
-        await scene.set('back')
-        await scene.cluster.advance(300)
-        releaseMaps()
-        releasePolls()
-      }
-      expect(await play(1, body, terms)).toEqual(['elsewhere', 'back'])
-    },
-  )
+  deepTest('the key moves away and back before the maps come: no change is skipped', async () => {
+    const terms = { isPrefix: true }
+    const body = async (scene: Scene) => {
+      const [first] = scene.replicas as [number]
+      const releasePolls = scene.delayPolls(3 - first)
+      await scene.cluster.advance(2_100)
+      const releaseMaps = scene.delayMaps()
+      await scene.move()
+      await scene.set('elsewhere')
+      await scene.move(first)
+      await scene.set('back')
+      await scene.cluster.advance(300)
+      releaseMaps()
+      releasePolls()
+    }
+    expect(await play(1, body, terms)).toEqual(['elsewhere', 'back'])
+  })
 
   deepTest(
     'the factor falls and rises, and the only replica restarts before the maps come: a gap',
@@ -557,16 +524,22 @@ describe('watch of a prefix: maps that the feed has not seen', () => {
 })
 
 describe('watch: a cursor from feature level 1', () => {
-  const terms = { isPrefix: true, featureLevelMax: 1 }
+  const terms = { isPrefix: true }
+  /** The same position as a feed wrote it at that level: without a scope. */
+  const earlyCursorOf = ({ cluster, cursor }: Scene): string => {
+    const ids = cluster.node(0).context.view.map.members.map(({ id }) => id)
+    return encodeCursor({ ...withWholeIds(decodeCursor(cursor), ids), scope: undefined })
+  }
 
   deepTest('the factor rises, and the first replica restarts: a gap', async () => {
     const body = async (scene: Scene) => {
       const [first] = scene.replicas as [number]
+      const cursor = earlyCursorOf(scene)
       scene.stop()
       await scene.set('missed')
       await scene.setFactor(2)
       await scene.cluster.run(scene.cluster.restart(first))
-      await scene.watch(0, scene.cursor)
+      await scene.watch(0, cursor)
     }
     expect(await play(1, body, terms)).toEqual(['gap'])
   })
@@ -574,12 +547,13 @@ describe('watch: a cursor from feature level 1', () => {
   deepTest('a node joins, takes a change and leaves: a gap', async () => {
     const body = async (scene: Scene) => {
       const { cluster } = scene
+      const cursor = earlyCursorOf(scene)
       scene.stop()
       await cluster.run(cluster.add())
       await scene.move(3)
       await scene.set('missed')
       await cluster.run(cluster.drain(3))
-      await scene.watch(0, scene.cursor)
+      await scene.watch(0, cursor)
     }
     expect(await play(1, body, terms)).toEqual(['gap'])
   })
@@ -588,7 +562,6 @@ describe('watch: a cursor from feature level 1', () => {
 deepTest.each([
   ['one key', {}],
   ['a prefix', { isPrefix: true }],
-  ['a prefix at feature level 1', { isPrefix: true, featureLevelMax: 1 }],
 ])(
   'watch of %s: a cursor lies between two restarts that lose a change: a gap',
   async (_, terms) => {

@@ -24,17 +24,17 @@ class Key {
 
   /**
    * Adds journal entries: `a5` is a plain write on replica a, `a5<3` a proposal with the parent 3,
-   * `a5@7` the same version under the ballot 7, and `a5?` an entry of an earlier version's node.
+   * and `a5@7` the same version under the ballot 7.
    */
   show(entries: string): this {
     for (const entry of entries.split(' ')) {
-      const [, replica, number, kind, other] = /^(.)(\d+)([<@?]?)(\d*)$/.exec(entry)!
+      const [, replica, number, kind, other] = /^(.)(\d+)([<@]?)(\d*)$/.exec(entry)!
       const change: ReplicaChange = {
         cell: Buffer.from(number!),
         isValueless: false,
         replica: replica!,
         stamp: stampOf(number!),
-        isAtomic: kind === '?' ? undefined : kind !== '',
+        isAtomic: kind !== '',
         isLate: kind === '@',
         isHolder: true,
         ballot: stampOf(kind === '@' ? other! : number!),
@@ -129,22 +129,15 @@ test.each<[string, string, (key: Key) => Key]>([
       return key.poll('abc', 9_000).show('a5<0 a6 b6 c6').poll('abc', 6_000)
     },
   ],
-  ['an earlier node alone shows it', 'waits', (key) => key.show('a5?').poll('abc')],
-  ['two earlier nodes show it', '5', (key) => key.show('a5? b5?')],
-  ['earlier nodes show a loser and a winner', '6', (key) => key.show('a5? b6? c6?')],
 ])('watch: versions of a key: %s: reports "%s"', (_, outcome, run) => {
   expect(run(new Key()).outcome).toBe(outcome)
 })
 
-// A feed continues from a cursor that is before version 5 only on replica a. The entry of an earlier
-// node may also be a refused proposal, or one that a and b have acknowledged without c.
-test.each([
-  ['a plain write', '5 6', 'a5 a6'],
-  ['an entry of an earlier node', '6 gap', 'a5? a6?'],
-])('watch: resumed after a restart: one replica repeats %s: reports "%s"', (_, outcome, shown) => {
+// A feed continues from a cursor that is before version 5 only on replica a.
+test('watch: resumed after a restart: one replica repeats a plain write: it is reported', () => {
   const key = new Key()
   key.lostMs.set('b', 0)
-  expect(key.show(`${shown} c6`).poll('abc', 6_000).outcome).toBe(outcome)
+  expect(key.show('a5 a6 c6').poll('abc', 6_000).outcome).toBe('5 6')
 })
 
 test('watch: 2,000 decided versions wait behind one without a verdict: all are reported', () => {

@@ -1,5 +1,10 @@
 import { partitionOfKey } from '@cassiopeia/placement'
-import { type ClusterMap, ConsistencyLevel, type MapChange } from '@cassiopeia/protocol'
+import {
+  type ClusterMap,
+  ConsistencyLevel,
+  FEATURE_LEVEL_MAX,
+  type MapChange,
+} from '@cassiopeia/protocol'
 import { ClusterView } from '../../../src/cluster/topology/cluster-view'
 import { afterLostVoters, applyChange } from '../../../src/cluster/topology/map-change'
 import { MapUpdates, type RowHistory } from '../../../src/cluster/topology/map-updates'
@@ -19,7 +24,7 @@ class Maps {
   private readonly updates = new MapUpdates()
   readonly history: RowHistory = (from, to) => this.updates.rowsBetween(from, to)
 
-  constructor(holders: number[], featureLevel = 2) {
+  constructor(holders: number[], featureLevel = FEATURE_LEVEL_MAX) {
     this.map = { ...makeMap('abcde', holders.length), featureLevel }
     const row = { holders, factor: holders.length }
     this.change({ rows: Array.from(this.map.versions, (_, at) => [at, row] as const) })
@@ -63,7 +68,13 @@ class Maps {
 
 function cursorOf({ ids, cursorScope: scope, membership }: FeedScope): string {
   const nodes = new Map([...ids].map((id) => [id, { journal: '12345678', number: 1 }]))
-  return encodeCursor({ sinceMs: 0, nodes, scope, membership }, true)
+  return encodeCursor({ sinceMs: 0, nodes, scope, membership })
+}
+
+/** The cursor that a feed wrote below feature level 2: it lists all members, and has no scope. */
+function earlyCursorOf({ members, removed, epoch }: ClusterMap): string {
+  const nodes = new Map(members.map(({ id }) => [id, { journal: '12345678', number: 1 }]))
+  return encodeCursor({ sinceMs: 0, nodes, membership: { departed: removed.length, epoch } })
 }
 
 function hasGap(scope: FeedScope): boolean {
@@ -72,11 +83,10 @@ function hasGap(scope: FeedScope): boolean {
 
 describe('watch: maps that a running feed has not seen', () => {
   test.each([
-    ['a prefix', PREFIX, 2],
-    ['one key', KEY, 2],
-    ['one key at feature level 1', KEY, 1],
-  ])('%s: the factor has fallen and risen: its only holder is needed', (_, filter, level) => {
-    const maps = new Maps([0, 1, 2], level)
+    ['a prefix', PREFIX],
+    ['one key', KEY],
+  ])('%s: the factor has fallen and risen: its only holder is needed', (_, filter) => {
+    const maps = new Maps([0, 1, 2])
     const scope = maps.follow(filter, maps.history)
     maps.move([1, 2], [2], [1, 2], [0, 1, 2])
     scope.setView(maps.view, 1)
@@ -85,11 +95,10 @@ describe('watch: maps that a running feed has not seen', () => {
   })
 
   test.each([
-    ['the same factor: any quorum', 2, [1, 2, 3], true],
-    ['another factor: any one', 2, [3], false],
-    ['feature level 1: any one', 1, [1, 2, 3], false],
-  ])('the changes are forgotten, %s of the members is needed', (_, level, holders, isOneSpare) => {
-    const maps = new Maps([0, 1, 2], level)
+    ['the same factor: any quorum', [1, 2, 3], true],
+    ['another factor: any one', [3], false],
+  ])('the changes are forgotten, %s of the members is needed', (_, holders, isOneSpare) => {
+    const maps = new Maps([0, 1, 2])
     const scope = maps.follow(PREFIX)
     maps.move(holders, [0, 1, 2])
     scope.setView(maps.view, 1)
@@ -98,8 +107,8 @@ describe('watch: maps that a running feed has not seen', () => {
   })
 
   test('a node has joined, held the key and left: a gap', () => {
-    const maps = new Maps([0], 1)
-    const scope = maps.follow(KEY)
+    const maps = new Maps([0])
+    const scope = maps.follow(PREFIX)
     const { members } = maps.map
     maps.change({ members: [...members, { ...members[0]!, id: 'f', address: 'f:1' }] })
     maps.move([5], [0])
@@ -143,17 +152,17 @@ describe('watch: maps since a cursor', () => {
 
   test('feature level 1, and rows have moved only before the cursor: a lost journal is no gap', () => {
     const maps = new Maps([0, 1, 2], 1)
-    const cursor = cursorOf(maps.follow(PREFIX))
-    maps.change({ featureLevel: 2 })
+    const cursor = earlyCursorOf(maps.map)
+    maps.change({ featureLevel: FEATURE_LEVEL_MAX })
     expect(maps.follow(PREFIX, FORGOTTEN, cursor).hasLostQuorum(1)).toBe(false)
   })
 
   test('the factor rises at feature level 1: the cursor of a feed that continues shows that', () => {
     const maps = new Maps([0], 1)
-    const first = cursorOf(maps.follow(PREFIX))
+    const first = earlyCursorOf(maps.map)
     const row = { holders: [0, 1, 2], factor: 3 }
     maps.change({ rows: Array.from(maps.map.versions, (_, at) => [at, row] as const) })
-    maps.change({ featureLevel: 2 })
+    maps.change({ featureLevel: FEATURE_LEVEL_MAX })
     const second = cursorOf(maps.follow(PREFIX, FORGOTTEN, first))
     const next = maps.follow(PREFIX, FORGOTTEN, second)
     expect([next.hasLostQuorum(0), next.hasLostQuorum(1)]).toEqual([false, true])
@@ -169,18 +178,21 @@ describe('watch: maps since a cursor', () => {
     maps.map = map
     const { membership } = maps.follow(KEY, FORGOTTEN, first)
     const nodes = new Map([[newcomer.id, { journal: '12345678', number: 1 }]])
-    const second = encodeCursor({ sinceMs: 0, nodes, scope: 'key', membership }, true)
+    const second = encodeCursor({ sinceMs: 0, nodes, scope: 'key', membership })
     expect(decodeCursor(second)).toMatchObject({ nodes, membership: { departed: 0 } })
   })
 
-  test.each([1, 2])('level %d: it is from a map that only lost voters had: a gap', (level) => {
-    const maps = new Maps([0, 1, 2], level)
-    const common = maps.map
-    const survivors = maps.without(1, 2)
-    maps.change({ members: maps.without(3) })
-    maps.change({ members: maps.without(4) })
-    const cursor = cursorOf(maps.follow(PREFIX))
-    maps.map = afterLostVoters(common, { epoch: common.epoch, members: survivors })
-    expect(maps.follow(PREFIX, FORGOTTEN, cursor).hasLostQuorum(0)).toBe(true)
-  })
+  test.each([1, FEATURE_LEVEL_MAX])(
+    'level %d: it is from a map that only lost voters had: a gap',
+    (level) => {
+      const maps = new Maps([0, 1, 2], level)
+      const common = maps.map
+      const survivors = maps.without(1, 2)
+      maps.change({ members: maps.without(3) })
+      maps.change({ members: maps.without(4) })
+      const cursor = level === 1 ? earlyCursorOf(maps.map) : cursorOf(maps.follow(PREFIX))
+      maps.map = afterLostVoters(common, { epoch: common.epoch, members: survivors })
+      expect(maps.follow(PREFIX, FORGOTTEN, cursor).hasLostQuorum(0)).toBe(true)
+    },
+  )
 })

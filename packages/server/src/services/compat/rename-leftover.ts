@@ -108,7 +108,7 @@ async function readFrom(
   const page =
     seat === view.ownIndex
       ? await readPage(store, request)
-      : parsePageAnswer(await calls.call(view.peers[seat], 'page', request, TIMEOUT_MS), request)
+      : parsePageAnswer(await calls.call(view.peers[seat], 'page', request, TIMEOUT_MS))
   return unpackCells(page.cells)
 }
 

@@ -1,8 +1,8 @@
 import { byTier, deepTest } from '../../../../../test/tiers'
-import { encodeCursor } from '../../../../kv/src/replication/watch/cursor'
 import { Watches } from '../../../../kv/src/replication/watch/watches'
 import { connectClient, withCluster } from '../../../../kv/test/node/support'
 import { WireClient } from '../../../../kv/test/node/wire-client'
+import { longCursor } from '../../../../kv/test/replication/watch/long-cursor'
 import { ask, linesOf, parseAnswers } from './http-client'
 
 const three = { nodes: 3, seed: 'http watch', node: { partitionBits: byTier(10, 12) } }
@@ -85,9 +85,7 @@ describe('http: watch', () => {
 
   test('http: an id of version 0.1: the watch resumes from it', async () => {
     await withCluster(three, async (cluster) => {
-      const asBefore = jest
-        .spyOn(Watches.prototype, 'textOf')
-        .mockImplementation((cursor) => encodeCursor(cursor, false))
+      const asBefore = jest.spyOn(Watches.prototype, 'textOf').mockImplementation(longCursor)
       const { body } = await ask(cluster, 'GET', '/v1/watch?timeout=1s')
       asBefore.mockRestore()
       const { id } = JSON.parse(body.split('\n')[0]!)

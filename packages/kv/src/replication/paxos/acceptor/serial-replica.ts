@@ -294,8 +294,8 @@ class Writing implements WriteSink, PromiseWaiter {
 }
 
 /**
- * Whether `ballot` may replace the promise: it is later, or equal. Equal is allowed because earlier
- * releases repeat a prepare with the same ballot if the cell did not fit into the answer.
+ * Whether `ballot` may replace the promise: it is later, or equal. A move may have handed the same
+ * ballot over before its prepare arrives.
  */
 function mayReplace(promise: OpenPromise, ballot: Buffer): boolean {
   return isLater(ballot, 0, promise.ballot, 0) || ballot.equals(promise.ballot)

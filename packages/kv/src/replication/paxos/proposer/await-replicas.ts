@@ -11,8 +11,6 @@ const REST_MS_MAX = 64
 export interface AwaitReplicasParts {
   /** Returns the key's current replicas, with the quorum to wait for. @throws CassioError. */
   readonly acceptors: () => AcceptorSet
-  /** The step that polls; `look` by default. */
-  readonly kind?: StepKind | undefined
   /** Records for each replica that was asked whether it has had such a cell. */
   readonly confirmed?: Map<string, boolean> | undefined
   readonly timers: Timers
@@ -53,7 +51,7 @@ async function haveEnough(
   parts: AwaitReplicasParts,
 ) {
   const acceptors = parts.acceptors()
-  const look = new Step(parts.kind ?? StepKind.look, acceptors.epoch, acceptors.partition, key)
+  const look = new Step(StepKind.look, acceptors.epoch, acceptors.partition, key)
   look.deadlineMs = deadlineMs
   const { isReached } = await askQuorum(acceptors, async (replica) => {
     if (parts.confirmed?.has(replica.name) === false) parts.confirmed.set(replica.name, false)

@@ -89,8 +89,6 @@ export interface RoundPorts {
   /** Returns a new ballot; asynchronously if this node must first reserve more stamps on disk. */
   ballot(): Buffer | Promise<Buffer>
   readonly stragglerWait: StragglerWait
-  /** See `FeatureLevel.weakWrites`. */
-  marksWeakWrites?(): boolean
 }
 
 const NO_TAG = Buffer.alloc(STAMP_BYTES / 2)
@@ -144,7 +142,7 @@ export async function runRound(
   invariant(acceptors.quorum.isMet(tally.agreed), 'a majority has promised')
   const cell = newestOf(cells)
   const forgotten = cell === undefined ? forgottenBy(forgottenMs) : NEVER
-  const missed = ports.marksWeakWrites?.() ? newestWeakWrite(cells, cell) : undefined
+  const missed = newestWeakWrite(cells, cell)
   const current = { cell, missed, forgotten, lock: lockAmong(cells, cell) }
   return await decide(key, acceptors, ballot, current, work, ports)
 }

@@ -71,7 +71,6 @@ export interface SerialCoordinatorParts {
   readonly onLocked?: (key: Buffer, lock: KeyLock) => void
   /** Called with each cell that a round decides, or on which a majority read agrees. */
   readonly onDecided?: (key: Buffer, cell: Buffer | undefined) => void
-  readonly marksWeakWrites?: () => boolean
   readonly tracing?: Tracing | undefined
 }
 
@@ -113,7 +112,6 @@ export class SerialCoordinator {
   private readonly roundPorts: RoundPorts = {
     wallMs: () => this.parts.wallMs(),
     ballot: () => this.ballot(),
-    marksWeakWrites: () => this.parts.marksWeakWrites?.() === true,
     stragglerWait: (tripMs = 0) => sleep(this.parts.timers, this.tuning.patienceMs + tripMs),
   }
   private readonly solePorts: SoleRoundPorts

@@ -4,7 +4,6 @@ import type { LocalReplica } from '../../replica/local-replica'
 import type { KeyPast, PastCell } from '../../replica/recent-cells'
 import type { PastPeer } from './step'
 
-/** An earlier release refuses the call, and so counts as a replica that has not answered. */
 export const PAST_PEERS: PeerInterface<PastPeer> = new PeerInterface<PastPeer>({
   past: {
     method: 'serial-past',

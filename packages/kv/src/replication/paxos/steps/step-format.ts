@@ -39,8 +39,6 @@ import { refusalAbove, Step, StepAnswer, StepKind, TAKEN } from './step'
  *    5  f64  `StepAnswer.forgottenMs`
  *   13       `StepAnswer.cell` or `StepAnswer.above`, as the outcome says
  *
- * The stamp `known`, the kind `change` and their outcomes need `FeatureLevel.cellDifferences`.
- * The kind `collect` needs `FeatureLevel.weakWrites`.
  */
 const Request = Object.freeze({
   kind: 12,

@@ -39,7 +39,7 @@ export const StepKind = Object.freeze({
   spread: 4,
   /** Like `accept`, but the cell is sent as its `difference` from the cell that `known` names. */
   change: 5,
-  /** Like `look`. Version 0.6.0 refuses it while it has a saved write of the key to apply. */
+  /** Like `look`. Only release 0.7.0 sends it. */
   collect: 6,
 })
 export type StepKind = (typeof StepKind)[keyof typeof StepKind]
@@ -64,7 +64,7 @@ export class Step {
   known: Buffer | undefined = undefined
   /**
    * The version of the key (`versionOf`) to which the round has applied its operations. Watches
-   * learn from this field which versions have taken effect. Earlier releases do not send it.
+   * learn from this field which versions have taken effect.
    *
    * A round that only confirms an earlier round's change (`Advance.confirms`) sends its own ballot
    * instead. Watches then report the change as new. That is needed because a watch may have begun

@@ -1,10 +1,9 @@
-import { partitionOf, partitionOfKeyAt } from '@cassiopeia/placement'
+import { partitionOfKeyAt } from '@cassiopeia/placement'
 import {
   type CassioError,
   CELL_HEADER_BYTES,
   cellKeyLength,
   cellSize,
-  FeatureLevel,
   isColocatedKey,
   keyHash,
   RESERVED_BYTE,
@@ -16,8 +15,8 @@ import type { CellStore, WriteSink } from '@cassiopeia/storage'
  * bytes are now reserved to name a keyspace or a partition. Such a key is a **leftover**, and stays
  * in its hashed partition. Repair and moves copy it; scans, watches and backups leave it out. The
  * store's look-ups assume that a key has one partition, so a read of exactly this key, in the
- * keyspace that its bytes name, may still find it. `services/compat` reports leftovers, keeps the
- * feature level from rising while they exist, and renames them.
+ * keyspace that its bytes name, may still find it. The server's `services/stored` reports
+ * leftovers, and renames them.
  *
  * Only the store's tables record a cell's partition; its commit log does not. For an old release's
  * commit log, the store's `PartitionRule` finds the partitions of leftovers. A leftover that is
@@ -40,33 +39,12 @@ export class ReservedKeys {
   arrivals = 0
 
   constructor(
-    private readonly store: Pick<CellStore, 'featureLevel' | 'flush'>,
+    private readonly store: Pick<CellStore, 'flush'>,
     private readonly partitionBits: number,
   ) {}
 
-  /**
-   * Whether a colocated key (one that names its partition) comes from a coordinator of an old
-   * release, which has hashed the key to another partition.
-   */
-  isMisplaced(cell: Buffer, at: number, partition: number, hash: number): boolean {
-    const from = at + CELL_HEADER_BYTES
-    return (
-      isColocatedKey(cell, from, from + cellKeyLength(cell, at)) &&
-      this.store.featureLevel < FeatureLevel.colocatedKeys &&
-      partitionOf(hash, this.partitionBits) !== partition
-    )
-  }
-
-  /**
-   * Like the function `isLeftover`. Below `FeatureLevel.colocatedKeys`, a colocated key is a
-   * leftover even in the partition that it names.
-   */
   isLeftover(cell: Buffer, at: number, partition: number): boolean {
-    const from = at + CELL_HEADER_BYTES
-    if (cell[from] !== RESERVED_BYTE) return false
-    if (isLeftover(cell, at, partition, this.partitionBits)) return true
-    const isEarly = this.store.featureLevel < FeatureLevel.colocatedKeys
-    return isEarly && isColocatedKey(cell, from, from + cellKeyLength(cell, at))
+    return isLeftover(cell, at, partition, this.partitionBits)
   }
 
   /** Returns a sink that calls `sink` once the written cell is in a table. */

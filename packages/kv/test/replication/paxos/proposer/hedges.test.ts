@@ -67,19 +67,6 @@ test('spare replicas: keys that change once: all replicas get them, and only a m
   })
 })
 
-test('spare replicas: a replica has an earlier version: all replicas get every call', async () => {
-  await withCluster({ ...THREE, node: { ...THREE.node, featureLevelMax: 5 } }, async (cluster) => {
-    const client = await RespClient.dial(cluster)
-    await cluster.run(client.ask('INCR', 'first'))
-    await cluster.advance(2 * HOLD_MS)
-    partsOf(cluster, 0).serial.view.peers.find(Boolean).takesDifferences = false
-    const [prepares, accepts] = [counted(cluster, 'prepare'), counted(cluster, 'accept')]
-    await repeat(cluster, 10, () => client.ask('INCR', 'n'))
-    await cluster.advance(2 * HOLD_MS)
-    expect([new Set(prepares()).size, accepts()]).toEqual([1, [10, 10, 10]])
-  })
-})
-
 test('spare replicas: the other replica falls silent: only the first rounds wait for it', async () => {
   await withCluster(THREE, async (cluster) => {
     const client = await RespClient.dial(cluster)

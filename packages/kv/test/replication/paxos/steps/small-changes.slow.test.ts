@@ -1,4 +1,4 @@
-import { CassioError, FeatureLevel } from '@cassiopeia/protocol'
+import { CassioError } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '@cassiopeia/server'
 import { insideOf } from '../../../../../../test/inside'
 import { RespClient } from '../../../../../redis/test/resp-client'
@@ -65,18 +65,15 @@ test.each<[string, Work, object, number]>([
   }),
 )
 
-test.each([
-  { shortcutsOff: ['paxos.cell-differences', 'paxos.known-cells'] },
-  { featureLevelMax: FeatureLevel.cellDifferences - 1 },
-  { featureLevelMax: FeatureLevel.paxosSteps - 1 },
-])('small changes: with %j: steps are those of earlier releases', (node) =>
-  withCluster({ nodes: 3, seed: 1, node }, async (cluster) => {
+const WITHOUT_SHORTCUTS = { shortcutsOff: ['paxos.cell-differences', 'paxos.known-cells'] }
+
+test('small changes: without the shortcuts: steps bring whole cells', () =>
+  withCluster({ nodes: 3, seed: 1, node: WITHOUT_SHORTCUTS }, async (cluster) => {
     const steps = recordSteps()
     expect(await bytesOfChange(cluster, LIST)).toBeGreaterThan(2 * 6_800)
     const all = (['prepare', 'look', 'change'] as const).flatMap((kind) => steps(kind))
     expect(all.filter(({ known }) => known !== undefined)).toEqual([])
-  }),
-)
+  }))
 
 test('small changes: replicas cannot read the base: they get the whole cell', () =>
   withCluster({ nodes: 3, seed: 1 }, async (cluster) => {
