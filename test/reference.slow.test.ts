@@ -61,7 +61,7 @@ describe("reference: the SDK's public types", () => {
     for (const [name, row] of Object.entries(CLIENT_OPTIONS)) {
       if (row.type !== 'integer') continue
       const show = name.includes('Bytes') ? inUnits : (each: number) => each.toLocaleString('en')
-      const comment = current.find((each) => each.name === name)!.doc.text.replaceAll('\n', ' ')
+      const comment = options.find((each) => each.name === name)!.doc.text.replaceAll('\n', ' ')
       expect(comment).toContain(
         `${show(row.min)} to ${show(row.max)}; default ${show(row.default)}.`,
       )

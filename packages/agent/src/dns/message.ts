@@ -48,12 +48,9 @@ export interface Reply {
   readonly authority?: Answer
 }
 
-let loaded: typeof import('dns-packet') | undefined
-
 /** Loads the library at the first query, because most commands serve no DNS. */
 function dns(): typeof import('dns-packet') {
-  loaded ??= require('dns-packet') as typeof import('dns-packet')
-  return loaded
+  return require('dns-packet') as typeof import('dns-packet')
 }
 
 /** @returns undefined if the message gets no answer: it is too short, or is itself an answer. */

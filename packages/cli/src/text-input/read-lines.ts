@@ -1,4 +1,4 @@
-import { CassioError, decodeChunks, invalid, type TextSource } from '@cassiopeia/protocol'
+import { CassioError, ChunkDecoder, invalid, type TextSource } from '@cassiopeia/protocol'
 import { LineSplitter } from './line-splitter'
 
 /** Limits a line's length. There is room for a command with a 16 MiB value written as \xNN. */
@@ -26,6 +26,7 @@ export async function* readLines(
   stream: AsyncIterable<Buffer | string>,
   { lineBytesMax = LINE_BYTES_MAX, ...source }: LineOptions,
 ): AsyncGenerator<TextLine> {
+  const decoder = new ChunkDecoder(source)
   const splitter = new LineSplitter(lineBytesMax)
   let number = 0
   const toLine = (bytes: Buffer): TextLine => {
@@ -33,17 +34,15 @@ export async function* readLines(
     return { number, text: bytes.toString().replace(/\r?\n$|\r$/, '') }
   }
   try {
-    for await (const piece of decodeChunks(bytesOf(stream), source)) {
-      for (const line of splitter.push(Buffer.from(piece))) yield toLine(line)
+    for await (const part of stream) {
+      const text = decoder.push(typeof part === 'string' ? Buffer.from(part) : part)
+      for (const line of splitter.push(Buffer.from(text))) yield toLine(line)
     }
+    for (const line of splitter.push(Buffer.from(decoder.end()))) yield toLine(line)
     for (const line of splitter.end()) yield toLine(line)
   } catch (error) {
     if (error instanceof RangeError) throw invalid(`line ${number + 1} ${error.message}`)
     if (!(error instanceof CassioError) || number === 0) throw error
     throw invalid(`${error.message}; it was read up to line ${number}`, error.advice)
   }
-}
-
-async function* bytesOf(stream: AsyncIterable<Buffer | string>): AsyncGenerator<Buffer> {
-  for await (const part of stream) yield typeof part === 'string' ? Buffer.from(part) : part
 }

@@ -119,7 +119,10 @@ describe('client: members', () => {
     expect(await world.run(client.members())).toEqual(answer)
     const change = { action: 'change', change: { add: ['n4:9000'] }, epoch: 1 } as const
     expect(await world.run(client.members(change))).toEqual(answer)
-    expect(asked).toEqual([{ action: 'progress' }, change])
+    expect(asked).toEqual([
+      { action: 'progress' },
+      { action: 'change', wish: { add: ['n4:9000'] }, epoch: 1 },
+    ])
   })
 
   it("a refusal: keeps the node's message, and is not retried on another node", async () => {
@@ -167,7 +170,8 @@ describe('client: members', () => {
     })
     const change = { action: 'change', change: {}, epoch: 41 } as const
     const { ms, result } = await world.timed(() => client.members(change).catch((error) => error))
-    expect([result.code, ms < 20, asked]).toEqual(['CASSIO_STALE_MAP', true, [change]])
+    const sent = { action: 'change', wish: {}, epoch: 41 }
+    expect([result.code, ms < 20, asked]).toEqual(['CASSIO_STALE_MAP', true, [sent]])
   })
 
   it('a change that no node answers: waits, and says that it may have begun', async () => {

@@ -1,4 +1,4 @@
-import { type ChunkSource, decodeChunks, decodeText } from '../../src/text/decode-text'
+import { ChunkDecoder, decodeText } from '../../src/text/decode-text'
 
 const TEXT = 'ключ "é 😀" \ufffd \ufeff\r\n'
 const FILE = { what: 'the file' }
@@ -7,13 +7,8 @@ const latin1 = (text: string) => Buffer.from(text, 'latin1')
 const utf16 = (text: string) => Buffer.from(text, 'utf16le')
 
 /** Decodes a stream that has one byte in each chunk. */
-async function streamed(bytes: Buffer, source: ChunkSource = FILE): Promise<string> {
-  async function* chunks() {
-    for (const byte of bytes) yield Buffer.of(byte)
-  }
-  let text = ''
-  for await (const piece of decodeChunks(chunks(), source)) text += piece
-  return text
+function streamed(bytes: Buffer, decoder: ChunkDecoder): string {
+  return Array.from(bytes, (byte) => decoder.push(Buffer.of(byte))).join('') + decoder.end()
 }
 
 test.each([
@@ -21,11 +16,11 @@ test.each([
   ['UTF-8 with a mark', Buffer.from(`\ufeff${TEXT}`), true],
   ['UTF-16 LE', utf16(`\ufeff${TEXT}`), true],
   ['UTF-16 BE', utf16(`\ufeff${TEXT}`).swap16(), true],
-])('text: %s: is decoded, whole and as a stream', async (_, bytes, hasMark) => {
-  const onMark = jest.fn()
+])('text: %s: is decoded, whole and as a stream', (_, bytes, hasMark) => {
+  const decoder = new ChunkDecoder(FILE)
   expect(decodeText(bytes, FILE)).toBe(TEXT)
-  expect(await streamed(bytes, { ...FILE, onMark })).toBe(TEXT)
-  expect(onMark).toHaveBeenCalledTimes(Number(hasMark))
+  expect(streamed(bytes, decoder)).toBe(TEXT)
+  expect(decoder.hasMark).toBe(hasMark)
 })
 
 test.each([
@@ -37,31 +32,32 @@ test.each([
   ['UTF-16 LE without a mark', utf16('abc'), 'has a zero byte'],
   ['UTF-16 BE without a mark', utf16('abc').swap16(), 'has a zero byte'],
   ['UTF-32', latin1('\xff\xfe\0\0a\0\0\0'), 'has a zero byte'],
-])('text: %s: is refused, whole and as a stream', async (_, bytes, problem) => {
+])('text: %s: is refused, whole and as a stream', (_, bytes, problem) => {
   const source = { ...FILE, otherwise: 'use --as bytes', mayHaveZeros: true }
   expect(() => decodeText(bytes, source)).toThrow(`the file ${problem}`)
-  await expect(streamed(bytes, source)).rejects.toMatchObject({
-    code: 'CASSIO_INVALID',
-    message: expect.stringContaining(`the file ${problem}`),
-    advice: 'Save it as UTF-8, or use --as bytes.',
-  })
+  expect(() => streamed(bytes, new ChunkDecoder(source))).toThrow(
+    expect.objectContaining({
+      code: 'CASSIO_INVALID',
+      message: expect.stringContaining(`the file ${problem}`),
+      advice: 'Save it as UTF-8, or use --as bytes.',
+    }),
+  )
 })
 
-test('text: a zero byte further on: is refused unless it is allowed', async () => {
+test('text: a zero byte further on: is refused unless it is allowed', () => {
   const bytes = Buffer.from('abc\0')
   expect(() => decodeText(bytes, FILE)).toThrow('has a zero byte')
-  expect(await streamed(bytes, { ...FILE, mayHaveZeros: true })).toBe('abc\0')
+  expect(streamed(bytes, new ChunkDecoder({ ...FILE, mayHaveZeros: true }))).toBe('abc\0')
 })
 
 test.each([
   ['windows-1252', latin1('\x80\xfc'), '€ü'],
-  ['shift_jis', latin1('a\x82\xa0\x82\xa0'), 'aああ'],
   ['utf-16le', utf16('é'), 'é'],
   ['windows-1252', Buffer.from('\ufeffé'), 'é'],
-])('text: %s is named: it applies, unless there is a mark', async (encoding, bytes, text) => {
-  expect(await streamed(bytes, { ...FILE, encoding })).toBe(text)
+])('text: %s is named: it applies, unless there is a mark', (encoding, bytes, text) => {
+  expect(streamed(bytes, new ChunkDecoder({ ...FILE, encoding }))).toBe(text)
 })
 
-test.each(['ebcdic', 'iso-2022-kr'])('text: the encoding %s: is unknown', async (encoding) => {
-  await expect(streamed(latin1('a'), { ...FILE, encoding })).rejects.toThrow('unknown encoding')
+test.each(['ebcdic', 'iso-2022-kr'])('text: the encoding %s: is unknown', (encoding) => {
+  expect(() => decodeText(latin1('a'), { ...FILE, encoding })).toThrow('unknown encoding')
 })

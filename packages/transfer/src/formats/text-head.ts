@@ -1,4 +1,4 @@
-import { decodeChunks, invalid } from '@cassiopeia/protocol'
+import { ChunkDecoder, invalid } from '@cassiopeia/protocol'
 
 /** This much of a file is enough to recognise its format, and to find the column names. */
 const HEAD_BYTES = 64 * 1024
@@ -17,32 +17,34 @@ export async function* withHead<Item>(
   read: (text: AsyncGenerator<Buffer>, head: string, hasMark: boolean) => AsyncIterable<Item>,
   { isAnyText = false }: { readonly isAnyText?: boolean } = {},
 ): AsyncGenerator<Item> {
-  let hasMark = false
-  const text = decodeChunks(chunks, {
+  // This module adds the large tables of Chinese, Japanese and Korean encodings to the decoder.
+  if (encoding !== undefined) require('@exodus/bytes/encoding.js')
+  const decoder = new ChunkDecoder({
     what: 'the file',
     otherwise: 'name its encoding, such as --encoding windows-1252',
     mayHaveZeros: isAnyText,
     encoding,
-    onMark: () => {
-      hasMark = true
-    },
   })
+  const text = (async function* (): AsyncGenerator<Buffer> {
+    for await (const chunk of chunks) yield Buffer.from(decoder.push(chunk))
+    yield Buffer.from(decoder.end())
+  })()
   let begin = Buffer.alloc(0)
   while (begin.length < HEAD_BYTES) {
     const next = await text.next()
     if (next.done) break
-    begin = Buffer.concat([begin, Buffer.from(next.value)])
+    begin = Buffer.concat([begin, next.value])
   }
   const whole = async function* (): AsyncGenerator<Buffer> {
     yield begin
-    for await (const piece of text) yield Buffer.from(piece)
+    yield* text
   }
   const head = begin.toString('utf8', 0, HEAD_BYTES)
   try {
     if (head.trim() === '' && !isAnyText) {
       throw invalid('the file is empty', 'Check that it was saved, and that it is the right file.')
     }
-    yield* read(whole(), head, hasMark)
+    yield* read(whole(), head, decoder.hasMark)
   } finally {
     await text.return(undefined)
   }

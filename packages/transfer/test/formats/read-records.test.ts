@@ -194,6 +194,11 @@ describe('transfer: tables', () => {
   })
 })
 
+test('transfer: Shift_JIS is named: its characters of two bytes are read', async () => {
+  const file = Buffer.from('key,value\na,\x82\xa0\n', 'latin1')
+  expect(await read(file, { encoding: 'shift_jis' })).toEqual(await read('key,value\na,あ\n'))
+})
+
 describe('transfer: JSON', () => {
   const objects = '{"id":7,"name":"Ada"}, {"id":8,"name":"J\\u00fcrgen"}'
   const rows = [
