@@ -58,5 +58,6 @@ function areChanges(answer: unknown): boolean {
 
 function areRounds(rounds: unknown, marks: Uint8Array): boolean {
   const count = marks.filter((mark) => (mark & ChangeMark.atomic) !== 0).length
+  if (rounds === undefined) return count === 0
   return rounds instanceof Uint8Array && rounds.length === count * ROUND_BYTES
 }
