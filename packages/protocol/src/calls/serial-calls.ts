@@ -18,7 +18,6 @@ export interface SerialCondition {
   /**
    * The key's value must not belong to a lease. Each lease session has a record that lists its
    * keys. The array has the fencing tokens of the sessions that list this key: see `isLeased`.
-   * Nodes below `FeatureLevel.leaseOwners` ignore it.
    */
   readonly unlessLeased?: readonly Moment[]
 }
@@ -39,36 +38,26 @@ export type SerialCommand =
     }
   | { readonly do: 'del'; readonly when?: SerialCondition }
   | ({ readonly do: 'increment' } & Pick<CounterTerms, 'by' | 'kind'>)
-  /**
-   * Like 'increment', with bounds or an expiry. Older nodes would ignore those fields, so this is a
-   * separate command, which they refuse with `MALFORMED_COMMAND`.
-   */
+  /** Like 'increment', with bounds or an expiry. */
   | ({
       readonly do: 'count'
       readonly ttlMs?: number | undefined
-      /** Nodes of earlier releases ignore it. */
       readonly when?: SerialCondition
     } & CounterTerms)
   /**
    * Edits the queue of a lock's holders and waiters, which is called its line. `edit` is a
-   * `LineEdit`, encoded like a value. Nodes of earlier releases refuse it with `MALFORMED_COMMAND`.
+   * `LineEdit`, encoded like a value.
    */
   | { readonly do: 'line'; readonly edit: Buffer }
-  /**
-   * Raises the key's highest fencing token to `fence`, and changes neither value nor stamp. Nodes
-   * of earlier releases refuse it with `MALFORMED_COMMAND`.
-   */
+  /** Raises the key's highest fencing token to `fence`, and changes neither value nor stamp. */
   | {
       readonly do: 'fence'
       readonly fence: Moment
       readonly when?: Pick<SerialCondition, 'unlessLeased'>
     }
-  /**
-   * Changes a collection by one of `COLLECTION_CHANGES`. Nodes of earlier releases refuse it with
-   * `MALFORMED_COMMAND`.
-   */
+  /** Changes a collection by one of `COLLECTION_CHANGES`. */
   | ({ readonly do: 'collection' } & CollectionCommand<CollectionChange>)
-  /** Like 'get', with a condition and without the value. It needs `FeatureLevel.leaseOwners`. */
+  /** Like 'get', with a condition and without the value. */
   | { readonly do: 'check'; readonly when: Pick<SerialCondition, 'unlessLeased'> }
   /** Asks what became of the operation with the id `token`. If it had no effect, it never will. */
   | { readonly do: 'outcome'; readonly token: StampText }
@@ -92,12 +81,12 @@ export interface SerialParams {
   readonly isRepeat?: boolean
   /**
    * For a chain of calls in flight: the token of the call that must take effect first, or '' for
-   * the first call. Nodes of earlier releases ignore it.
+   * the first call.
    */
   readonly follows?: StampText
   /** In a chain: this 'set' or 'del' is a plain write, so it discards the key's fencing token. */
   readonly isPlain?: boolean
-  /** A change is answered only once these replicas have it. Earlier releases ignore this. */
+  /** A change is answered only once these replicas have it. */
   readonly commitLevel?: ConsistencyLevel
 }
 
@@ -135,7 +124,7 @@ export interface TransactionAnswer {
   readonly applied: boolean
   /**
    * If a key has changed since it was read: a snapshot of the keys in `reads`, in the same order.
-   * Absent if the values are large, and from nodes of earlier releases.
+   * Absent if the values are large.
    */
   readonly snapshot?: readonly (StoredValue | null)[]
 }

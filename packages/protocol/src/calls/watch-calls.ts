@@ -30,7 +30,7 @@ export interface PrefixesFilter {
 
 /**
  * Selects keys as they expire. Node to node only: one of the key's replicas reports the expiry, as
- * a cell without a value. Nodes of earlier releases refuse this filter.
+ * a cell without a value.
  */
 export interface ExpiryFilter {
   readonly expired: true
@@ -51,14 +51,14 @@ export interface WatchParams<Filter = WatchFilter> {
   /** Chosen by the client, 32 hexadecimal digits. */
   readonly id: string
   readonly filter: Filter
-  /** Absent: QUORUM. Nodes of earlier releases ignore it; for them the two levels are the same. */
+  /** Absent: QUORUM. */
   readonly level?: WatchConsistency
   /** Where to continue: the `place` of an answer. Absent: start with changes from now on. */
   readonly place?: string
   /** The `number` of the last answer that the client has received; 0 for none. */
   readonly answered: number
   readonly waitMs: number
-  /** Asks for `WatchAnswer.parents`. Nodes up to 0.5.0 ignore it. */
+  /** Asks for `WatchAnswer.parents`. */
   readonly needsParents?: boolean
 }
 
@@ -81,12 +81,12 @@ export interface WatchAnswer {
   readonly parents?: readonly string[]
   /**
    * The watch has reported every write acknowledged more than this many ms before this answer was
-   * made, except for those lost in a `gap`. Absent if unknown, as with nodes of earlier releases.
+   * made, except for those lost in a `gap`. Absent if unknown.
    */
   readonly staleMs?: number
   /** How long the node has held the request. */
   readonly waitedMs?: number
-  /** The time by the nodes' clocks, for judging expiry. Nodes of earlier releases send none. */
+  /** The time by the nodes' clocks, for judging expiry. */
   readonly wallMs?: number
   /** Echoes the `mark` of a 'watch-hurry' call, once all earlier writes have been reported. */
   readonly reached?: number
@@ -94,8 +94,7 @@ export interface WatchAnswer {
 
 /**
  * The call 'watch-hurry', from a client. The node checks for changes now. It answers the watch `id`
- * as soon as it can report all writes that were acknowledged before this call. Nodes of earlier
- * releases refuse the call.
+ * as soon as it can report all writes that were acknowledged before this call.
  */
 export interface HurryParams {
   readonly id: string
@@ -103,10 +102,7 @@ export interface HurryParams {
   readonly mark: number
 }
 
-/**
- * The call 'watch-end', from a client: frees a watch of keys or of a table, and ends its poll.
- * Nodes up to 0.6.0 refuse the call, and forget a watch only after some time without a poll.
- */
+/** The call 'watch-end', from a client: frees a watch of keys or of a table, and ends its poll. */
 export interface WatchEndParams {
   /** Absent: all watches of this connection. */
   readonly id?: string
