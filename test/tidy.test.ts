@@ -389,8 +389,8 @@ describe('tidy', () => {
       // These two export what all folders have.
       if (['index.ts', 'lazy.ts'].includes(relative(top, file))) return folders.length
       const folder = relative(top, dirname(file)) || '.'
-      // A folder `compat` that is not listed belongs to its parent.
-      const isOfParent = basename(folder) === 'compat' && !folders.includes(folder)
+      // A folder `stored` that is not listed belongs to its parent.
+      const isOfParent = basename(folder) === 'stored' && !folders.includes(folder)
       return folders.indexOf(isOfParent ? dirname(folder) : folder)
     }
     const wrong: string[] = []
