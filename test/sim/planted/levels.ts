@@ -89,7 +89,7 @@ export const LEVEL_WORLD_BUGS: readonly LevelBug[] = [
   {
     name: 'a join between the two steps is ignored',
     rule: 'manifests-first',
-    likelySeed: 4,
+    likelySeed: 6,
     plant: countAllAsConfirmed,
   },
   {
