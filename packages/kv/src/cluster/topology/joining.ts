@@ -27,7 +27,7 @@ import { PeerCalls } from '../../base/transport/peer-calls'
 import { PeerLink, type PeerLinkOwner } from '../../base/transport/peer-link'
 import { TimeSlices } from '../../base/transport/time-slices'
 import { TurnClock } from '../../base/transport/turn-clock'
-import { tooOldText } from './feature-gate'
+import { tooOldText, versionError } from './feature-gate'
 import { Seeds } from './seeds'
 
 const CALL_TIMEOUT_MS = 15_000
@@ -130,7 +130,7 @@ export class Joining implements PeerLinkOwner {
       ...(answer.tables && { tables: answer.tables }),
     }
     if (needsMigration(map)) {
-      throw new CassioError('CASSIO_FOUNDING_MISMATCH', tooOldText(link.name))
+      throw versionError(tooOldText(link.name))
     }
     return { map, host: link.localHost }
   }

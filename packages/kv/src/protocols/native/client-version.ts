@@ -10,10 +10,11 @@ export function checkClientVersion({ dataTypes, knowsLag }: Hello): void {
   if (dataTypes === true && knowsLag !== true) throw oldClientError()
 }
 
-/** Every SDK knows this code, and gives up instead of retrying. The first ones drop an advice. */
+/** Every SDK knows this code. Some drop the advice, so the message says what to do. */
 export function oldClientError(): CassioError {
   return new CassioError(
     'CASSIO_FOUNDING_MISMATCH',
     `this client is too old for the cluster: upgrade the SDK or cassio to ${PREVIOUS_RELEASE} or later`,
+    { advice: 'Install the version that the nodes run.' },
   )
 }
