@@ -15,6 +15,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { LinkTraces } from '../../base/telemetry/tracing'
 import type { LinkOwner } from '../../base/transport/link'
+import { STEP_METHODS } from '../../replication/paxos/steps/step'
 import { type OpenRequests, replicaId } from './open-requests'
 import type { NodeSpan, SpanSource } from './span'
 
@@ -30,7 +31,7 @@ interface RequestLayout {
   readonly isToReplica?: boolean
 }
 
-const METHODS: ReadonlySet<string> = new Set(CONTROL_METHODS)
+const METHODS: ReadonlySet<string> = new Set([...CONTROL_METHODS, ...Object.values(STEP_METHODS)])
 const TO_REPLICA = { ...ReplicaRequest, id: ReplicaRequest.sequence, isToReplica: true }
 
 /** The request types that can be traced. A TRACE message before one carries its trace context. */
