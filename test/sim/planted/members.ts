@@ -1,5 +1,5 @@
 import type { Disk } from '@cassiopeia/env'
-import { LevelRaiser } from '../../../packages/kv/src/cluster/members/feature-level-raiser'
+import { MapEditor } from '../../../packages/kv/src/cluster/members/map-editor'
 import { RackSpread } from '../../../packages/kv/src/cluster/members/rebalance/rack-spread'
 import { Authority } from '../../../packages/kv/src/cluster/topology/authority'
 import type { ClusterView } from '../../../packages/kv/src/cluster/topology/cluster-view'
@@ -276,18 +276,10 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
   },
   {
     rig: 'tests',
-    name: 'members store a level before all have looked for reserved keys',
+    name: 'a keyspace is created although old keys may spell its id',
     suites: ['packages/kv/test/node/reserved-keys'],
-    tests: 'hold the level back',
-    plant: () =>
-      replace(
-        LevelRaiser,
-        'checkAll',
-        () =>
-          function (this: { askAll(request: unknown): void }, request: unknown) {
-            this.askAll(request)
-          },
-      ),
+    tests: 'no keyspace is created',
+    plant: () => replace(MapEditor, 'checked', () => (_map: unknown, change: unknown) => change),
   },
 ]
 

@@ -264,6 +264,7 @@ function connectCluster(
     audit: parts.audit,
     hasAcceptedDamage: parts.selfRepair.hasAccepted,
     awaitHints: (seats, deadlineMs) => serial.awaitHints(undefined, deadlineMs, seats),
+    withLeftovers: () => reports.withLeftovers(),
     loads,
     keyspaceSizes: () => all().keyspaces.load().sizes.ofAll(),
     disk,

@@ -1,29 +1,30 @@
 import { partitionOf } from '@cassiopeia/placement'
 import {
+  CELL_HEADER_BYTES,
   CELL_STAMP_AT,
+  COLOCATED_TABLE_AT,
   cellKey,
   colocatedKey,
-  FEATURE_LEVEL_MAX,
   inKeyspace,
   keyHash,
   keyspaceId,
-  ReplicaOutcome,
   tokenOfPartition,
   unpackCells,
-  WriteMode,
 } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '@cassiopeia/server'
 import { Visit } from '@cassiopeia/storage'
 import { heed } from '../../../../test/advice/heed'
 import { insideOf } from '../../../../test/inside'
 import { takeCut } from '../../../backup/src'
-import { renamedKey } from '../../../server/src/services/compat/rename-leftover'
-import { LevelRaiser } from '../../src/cluster/members/feature-level-raiser'
+import { renamedKey } from '../../../server/src/services/stored/rename-leftover'
 import { PartitionCells, unstampedCell } from '../replication/coordinator/partition-cells'
 import { storeOf } from '../replication/streaming/contents'
 import { collect, connectClient, failure, withCluster } from './support'
 
-/** Releases hash every key, also those that now name a keyspace or a partition. */
+/**
+ * Releases up to 0.3.0 hashed every key, also those that now name a keyspace or a partition. These
+ * tests begin after the migration. `test/formats/clusters` has those of the migration itself.
+ */
 
 const BITS = 10
 const FIRST_ID = keyspaceId({ count: 1, number: 1 })
@@ -34,11 +35,12 @@ const KEYS = [
 ]
 const hashOf = (key: Buffer) => keyHash(key, 0, key.length)
 const HASHED = KEYS.map((key) => [partitionOf(hashOf(key), BITS)])
-const HELD = { partitionBits: BITS, repairLagMs: 100, featureLevelMax: 0 }
-const LATEST = { featureLevelMax: FEATURE_LEVEL_MAX }
+const NODE = { partitionBits: BITS, repairLagMs: 100, antiEntropy: false }
+/** A node that has not just migrated searches a minute after its start. */
+const SEARCHED_MS = 65_000
 
-/** Puts the first keys into the commit log of a node, as a release does. Null deletes a key. */
-async function writeAsRelease(
+/** Stores the first keys in the partitions of their hashes. Null deletes a key. */
+async function storeLeftovers(
   cluster: SimulatedCluster,
   index = 0,
   values: readonly (string | null)[] = KEYS.map(() => 'value'),
@@ -52,7 +54,7 @@ async function writeAsRelease(
     expect(stamper.stamp(cell, CELL_STAMP_AT, ports.clock.wallMs())).toBe(true)
     store.write(cell, 0, HASHED[i]![0]!, hashOf(key), sink, 0)
   })
-  await cluster.run(store.sync())
+  await cluster.run(store.flush())
 }
 
 /** Returns the partitions in which a node has each of the keys. */
@@ -69,62 +71,30 @@ async function partitionsAt(cluster: SimulatedCluster, index: number): Promise<n
   return found
 }
 
-async function upgrade(cluster: SimulatedCluster): Promise<void> {
-  for (const index of cluster.contactPoints.keys())
-    await cluster.run(cluster.restart(index, LATEST))
-  await cluster.advance(10_000)
-}
-
-/** Raises the level as 0.4.0 does, which looks for no keys. */
-async function raiseLevel(cluster: SimulatedCluster): Promise<void> {
-  const check = jest.spyOn(LevelRaiser.prototype, 'check').mockResolvedValue(null)
-  await upgrade(cluster)
-  check.mockRestore()
-  expect(cluster.node(0).featureLevel).toBe(FEATURE_LEVEL_MAX)
-}
-
-test('reserved keys: in the log of a release: stay in their partitions at every level', async () => {
-  await withCluster({ nodes: 1, seed: 1, node: HELD }, async (cluster) => {
-    await writeAsRelease(cluster)
-    await cluster.run(cluster.restart(0))
-    expect(await partitionsAt(cluster, 0)).toEqual(HASHED)
-    await raiseLevel(cluster)
-    await cluster.run(cluster.restart(0, LATEST))
-    expect(await partitionsAt(cluster, 0)).toEqual(HASHED)
+test('reserved keys: copied by repair: stay in their partitions, and out of scans', async () => {
+  await withCluster({ nodes: 3, seed: 1, node: NODE }, async (cluster) => {
+    await storeLeftovers(cluster)
+    const client = await connectClient(cluster, { consistency: 'ALL' })
+    await cluster.run(client.keyspaces.create('first'))
+    expect(client.clusterMap().keyspaces).toMatchObject([{ id: FIRST_ID }])
+    const first = client.keyspace('first')
+    const watch = first.watch({})
+    await cluster.run(watch.started)
+    expect(await cluster.run(client.repair())).toMatchObject({ failures: [] })
+    await cluster.run(first.set('new', 1))
+    expect((await cluster.run(watch.next())).value).toMatchObject({ key: 'new' })
+    await cluster.run(watch.return())
+    await cluster.run(cluster.restart(1))
+    await cluster.advance(5_000)
+    for (const index of [0, 1, 2]) expect(await partitionsAt(cluster, index)).toEqual(HASHED)
+    expect(await cluster.run(collect(first.keys()))).toEqual(['new'])
+    await cluster.run(client.disconnect())
   })
 })
 
-test('reserved keys: copied by repair: stay in their partitions, and out of scans', async () => {
-  await withCluster(
-    { nodes: 3, seed: 1, node: { ...HELD, antiEntropy: false } },
-    async (cluster) => {
-      await writeAsRelease(cluster)
-      await cluster.run(cluster.node(0).coordinator.shared.store.flush())
-      await raiseLevel(cluster)
-      const client = await connectClient(cluster, { consistency: 'ALL' })
-      await cluster.run(client.keyspaces.create('first'))
-      expect(client.clusterMap().keyspaces).toMatchObject([{ id: FIRST_ID }])
-      const first = client.keyspace('first')
-      const watch = first.watch({})
-      await cluster.run(watch.started)
-      expect(await cluster.run(client.repair())).toMatchObject({ failures: [] })
-      await cluster.run(first.set('new', 1))
-      expect((await cluster.run(watch.next())).value).toMatchObject({ key: 'new' })
-      await cluster.run(watch.return())
-      await cluster.run(cluster.restart(1, LATEST))
-      await cluster.advance(5_000)
-      for (const index of [0, 1, 2]) expect(await partitionsAt(cluster, index)).toEqual(HASHED)
-      expect(await cluster.run(collect(first.keys()))).toEqual(['new'])
-      await cluster.run(client.disconnect())
-    },
-  )
-})
-
 test('reserved keys: a backup: leaves them out, because it would sort them into keyspaces', async () => {
-  await withCluster({ nodes: 1, seed: 1, node: HELD }, async (cluster) => {
-    await writeAsRelease(cluster)
-    await cluster.run(cluster.node(0).coordinator.shared.store.flush())
-    await raiseLevel(cluster)
+  await withCluster({ nodes: 1, seed: 1, node: NODE }, async (cluster) => {
+    await storeLeftovers(cluster)
     const client = await connectClient(cluster)
     await cluster.run(client.keyspaces.create('first'))
     await cluster.run(client.set('plain', 1))
@@ -137,18 +107,7 @@ test('reserved keys: a backup: leaves them out, because it would sort them into 
   })
 })
 
-test('reserved keys: a write through a release: is not stored in the partition it names', async () => {
-  await withCluster({ nodes: 1, seed: 1, node: HELD }, async (cluster) => {
-    const node = cluster.node(0)
-    const cell = new PartitionCells(7, BITS).cell(node, 'old', 'value')
-    const sink = { onWritten: () => {}, onWriteFailed: () => {} }
-    const { local } = node.coordinator.shared
-    const outcome = local.write(WriteMode.write, cell, 0, 7, hashOf(KEYS[1]!), sink, 0)
-    expect(outcome).toBe(ReplicaOutcome.invalid)
-  })
-})
-
-const RENAMING = { ...LATEST, renameReservedKeys: true }
+const RENAMING = { renameReservedKeys: true }
 const VALUE = Buffer.from('value')
 
 function problemsOf(cluster: SimulatedCluster, index: number) {
@@ -156,13 +115,10 @@ function problemsOf(cluster: SimulatedCluster, index: number) {
   return problems.filter(({ kind }) => kind === 'reserved-keys')
 }
 
-test('reserved keys: an upgrade: they hold the level back until they are renamed', async () => {
-  const node = { ...HELD, antiEntropy: false }
-  await withCluster({ nodes: 3, seed: 1, node }, async (cluster) => {
-    await writeAsRelease(cluster)
-    await upgrade(cluster)
-    // No member has stored a level, so each can go back.
-    expect([0, 1, 2].map((index) => storeOf(cluster, index).featureLevel)).toEqual([0, 0, 0])
+test('reserved keys: no keyspace is created until they are renamed', async () => {
+  await withCluster({ nodes: 3, seed: 1, node: NODE }, async (cluster) => {
+    await storeLeftovers(cluster)
+    await cluster.advance(SEARCHED_MS)
     const [address] = cluster.contactPoints
     expect(problemsOf(cluster, 1)).toMatchObject([
       {
@@ -174,8 +130,11 @@ test('reserved keys: an upgrade: they hold the level back until they are renamed
     const client = await connectClient(cluster)
     expect(await cluster.run(failure(client.keyspaces.create('first')))).toMatchObject({
       code: 'CASSIO_REFUSED',
-      message: expect.stringContaining(`${address} holds keys with a reserved prefix`),
+      message: expect.stringContaining(`keys with a reserved prefix: ${address}`),
     })
+    const byCql =
+      "CREATE KEYSPACE first WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}"
+    await expect(cluster.run(client.cql.execute(byCql))).rejects.toThrow('reserved prefix')
 
     const [taken, ...free] = KEYS.map(renamedKey) as [Buffer, Buffer, Buffer]
     await cluster.run(client.set(taken, 'another'))
@@ -185,52 +144,51 @@ test('reserved keys: an upgrade: they hold the level back until they are renamed
     for (const key of free) expect(await cluster.run(client.get(key))).toEqual(VALUE)
     expect(await cluster.run(client.get(taken))).toBe('another')
     expect(problemsOf(cluster, 1)[0]!.advice).toMatch(/its new name has another value$/)
-    expect(cluster.node(1).featureLevel).toBe(0)
 
     await cluster.run(client.del(taken))
     await cluster.advance(15_000)
     expect(await cluster.run(client.get(taken))).toEqual(VALUE)
     expect(problemsOf(cluster, 1)).toEqual([])
-    expect(cluster.node(1).featureLevel).toBe(FEATURE_LEVEL_MAX)
+    await cluster.run(client.keyspaces.create('first'))
     await cluster.run(client.disconnect())
   })
 })
 
 test('reserved keys: a replica has a newer cell: it is renamed, or stays deleted', async () => {
-  const node = { ...HELD, antiEntropy: false }
-  await withCluster({ nodes: 3, seed: 1, node }, async (cluster) => {
-    await writeAsRelease(cluster)
-    await writeAsRelease(cluster, 2, ['newer', null])
-    await upgrade(cluster)
+  await withCluster({ nodes: 3, seed: 1, node: NODE }, async (cluster) => {
+    await storeLeftovers(cluster)
+    await storeLeftovers(cluster, 2, ['newer', null])
     cluster.kill(2)
     await cluster.run(cluster.restart(0, RENAMING))
     await cluster.advance(15_000)
     const client = await connectClient(cluster)
     const getAll = () => cluster.run(Promise.all(KEYS.map((key) => client.get(renamedKey(key)))))
     expect(await getAll()).toEqual([undefined, undefined, undefined])
-    await cluster.run(cluster.restart(2, LATEST))
+    await cluster.run(cluster.restart(2))
     await cluster.advance(25_000)
     expect(await getAll()).toEqual([Buffer.from('newer'), undefined, VALUE])
-    expect(cluster.node(1).featureLevel).toBe(FEATURE_LEVEL_MAX)
     await cluster.run(client.disconnect())
   })
 })
 
-test('reserved keys: 0.4.0 has raised the level: they alone are reported and renamed', async () => {
-  await withCluster({ nodes: 1, seed: 1, node: HELD }, async (cluster) => {
-    await writeAsRelease(cluster)
-    await raiseLevel(cluster)
+test('reserved keys: a keyspace exists already: they alone are reported and renamed', async () => {
+  await withCluster({ nodes: 1, seed: 1, node: NODE }, async (cluster) => {
+    await storeLeftovers(cluster)
     const client = await connectClient(cluster)
     await cluster.run(client.keyspaces.create('first'))
     // This key has the same bytes as the first leftover.
     await cluster.run(client.keyspace('first').set('old', 'of the keyspace'))
-    // The search skips this element, and must still find the leftover that follows it.
+    // The search skips an element and a batch record, and must still find the leftover after them.
     const [partition] = HASHED[2] as [number]
     const element = new PartitionCells(partition, BITS).cell(cluster.node(0), 'element', 'value')
     const sink = { onWritten: () => {}, onWriteFailed: () => {} }
-    storeOf(cluster, 0).write(element, 0, partition, hashOf(cellKey(element, 0)), sink, 0)
-    await cluster.run(cluster.restart(0, LATEST))
-    await cluster.advance(62_000)
+    const record = Buffer.from(element)
+    record.writeUInt32BE(0xffff_ffff, CELL_HEADER_BYTES + COLOCATED_TABLE_AT)
+    for (const cell of [element, record]) {
+      storeOf(cluster, 0).write(cell, 0, partition, hashOf(cellKey(cell, 0)), sink, 0)
+    }
+    await cluster.run(cluster.restart(0))
+    await cluster.advance(SEARCHED_MS)
     expect(problemsOf(cluster, 0)[0]!.message).toMatch(/^it holds 3 keys/)
 
     await cluster.run(cluster.restart(0, RENAMING))

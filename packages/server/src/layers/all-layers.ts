@@ -1,6 +1,7 @@
 import type { LayerHost, Layers } from '@cassiopeia/kv'
 import { redisLayer } from '@cassiopeia/redis'
 import { CatalogueLoader, cqlLayer, tablesLayer } from '@cassiopeia/tables'
+import { findBeforeMigration, type Leftover } from '../services/stored/find-leftovers'
 import { bucketLayer } from './bucket-layer'
 import { collectionsLayer } from './collections-layer'
 import { cutsLayer } from './cuts-layer'
@@ -13,16 +14,22 @@ import { sqlLayer } from './sql-layer'
 /** Returns the layers for one node. */
 export function allLayers(): Layers {
   let catalogue: CatalogueLoader
+  let leftovers: readonly Leftover[]
   return {
-    open({ store, local, ports }) {
+    async open({ store, local, ports, settings }) {
       catalogue = new CatalogueLoader(store, local, ports)
-      return catalogue.open()
+      await catalogue.open()
+      leftovers = await findBeforeMigration(store, settings.partitionBits, ports.clock.wallMs())
     },
-    connect: (host) => connectLayers(host, catalogue),
+    connect: (host) => connectLayers(host, catalogue, leftovers),
   }
 }
 
-export function connectLayers(host: LayerHost, catalogue: CatalogueLoader) {
+export function connectLayers(
+  host: LayerHost,
+  catalogue: CatalogueLoader,
+  leftovers: readonly Leftover[],
+) {
   const tables = tablesLayer(host, catalogue)
   const redis = redisLayer(host)
   const cql = cqlLayer(host, tables.service)
@@ -36,7 +43,7 @@ export function connectLayers(host: LayerHost, catalogue: CatalogueLoader) {
     generations: collectionsLayer(host),
     sql,
     bucket: bucketLayer(host),
-    leftovers: leftoversLayer(host),
+    leftovers: leftoversLayer(host, leftovers),
     files: filesLayer(host),
     cuts: cutsLayer(host),
     http: httpLayer(host, { redis: redis.service, cql: cql.service, sql: sql.service }),

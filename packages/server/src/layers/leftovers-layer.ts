@@ -1,8 +1,12 @@
 import { everySecond, type Layer, type LayerHost } from '@cassiopeia/kv'
-import { LeftoverWatch } from '../services/compat/leftover-watch'
+import type { Leftover } from '../services/stored/find-leftovers'
+import { LeftoverWatch } from '../services/stored/leftover-watch'
 
 /** Finds keys that an earlier release has written under prefixes that are now reserved. */
-export function leftoversLayer(host: LayerHost): Layer<LeftoverWatch> {
+export function leftoversLayer(
+  host: LayerHost,
+  foundAtStart: readonly Leftover[],
+): Layer<LeftoverWatch> {
   const { node, store, local, calls, repair, membership, time } = host
   const leftovers = new LeftoverWatch(
     {
@@ -15,6 +19,7 @@ export function leftoversLayer(host: LayerHost): Layer<LeftoverWatch> {
       reserved: local.reserved!,
       wallMs: () => node.wallMs(),
     },
+    foundAtStart,
     time.nowMs,
   )
   return {

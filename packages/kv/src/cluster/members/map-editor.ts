@@ -2,6 +2,7 @@ import type { Logger } from '@cassiopeia/env'
 import {
   type AccessEdit,
   type BackupReport,
+  CassioError,
   type ClusterMap,
   type EditId,
   type MapChange,
@@ -31,6 +32,8 @@ export interface MapEditorParts extends MapParts {
   readonly proposer: MapProposer
   readonly stamper: Pick<Stamper, 'passedMs' | 'reading'>
   readonly logger: Logger
+  /** Returns the addresses of the members that report old keys with a reserved prefix. */
+  readonly withLeftovers: () => readonly string[]
   /** Called after an edit that may require partitions to move. */
   readonly onKeyspacesChanged: () => void
 }
@@ -76,7 +79,7 @@ export class MapEditor {
       propose: (make) =>
         proposer.decide((map) => {
           checkRestoreRun(map, call)
-          return make(this.memory.recall(map, call))
+          return this.checked(map, make(this.memory.recall(map, call)))
         }, deadlineMs),
       checkDeadline: () => proposer.checkDeadline(deadlineMs),
     })
@@ -90,7 +93,8 @@ export class MapEditor {
     const { membership, proposer, onKeyspacesChanged } = this.parts
     const { authority } = membership.changes
     const { keyspaces } = authority.map!
-    const propose: Propose = (make) => proposer.changeFor(call, make, deadlineMs)
+    const propose: Propose = (make) =>
+      proposer.changeFor(call, (map) => this.checked(map, make(map)), deadlineMs)
     const answer = await this.decideSchema(call, propose)
     if (authority.map!.keyspaces !== keyspaces) onKeyspacesChanged()
     return answer
@@ -114,6 +118,21 @@ export class MapEditor {
       return change && { epoch: map.epoch, ...change }
     })
     return { epoch }
+  }
+
+  /**
+   * Refuses a new keyspace while members hold old keys with a reserved prefix. Such a key may spell
+   * the keyspace's id, and its users could then read it (`replica/stored/reserved-keys.ts`).
+   */
+  private checked(map: ClusterMap, change: MapChange | undefined): MapChange | undefined {
+    const known = new Set(map.keyspaces?.map(({ id }) => id))
+    const isCreating = change?.keyspaces?.some(({ id }) => !known.has(id))
+    const names = isCreating ? this.parts.withLeftovers().join(', ') : ''
+    if (names === '') return change
+    const message = `no keyspace can be created while members hold keys with a reserved prefix: ${names}`
+    const advice =
+      'Restart these members with --rename-reserved-keys. cassio status names the keys.'
+    throw new CassioError('CASSIO_REFUSED', message, { advice })
   }
 
   private async editBackups<Report>(

@@ -183,6 +183,12 @@ export class NodeReports {
     this.health.noteJoin(address, reason, this.parts.time.nowMs)
   }
 
+  /** The addresses of the members that report leftovers: old keys whose prefix is reserved. */
+  withLeftovers(): string[] {
+    const problems = this.health.problems(this.parts.time.nowMs)
+    return problems.filter(({ kind }) => kind === 'reserved-keys').map(({ node }) => node)
+  }
+
   /** The status with the current loads, problems and indexes of all live members. */
   async statusOfAll(): Promise<NodeStatus> {
     const [indexes = []] = await Promise.all([this.parts.indexes(), this.parts.loads.refresh()])

@@ -24,62 +24,59 @@ export interface LeftoverWatchParts extends RenameParts {
 /**
  * Handles the leftovers in this node's store: keys that an old release stored under a prefix that
  * is now reserved. No request can read them (`replica/stored/reserved-keys.ts`). This class reports
- * them as a problem, refuses a feature level that would rule out going back to that release, and
- * renames them if the operator has asked for that.
+ * them as a problem, and renames them if the operator has asked for that. While the problem lasts,
+ * the leader creates no keyspace, because its users might read a leftover that spells its id.
  *
  * A node without leftovers searches once after its start, and again only when a leftover arrives.
+ * A store that needs a migration is searched before the node listens. If a leftover then looks like
+ * an element, it is renamed without the operator's request: the sweep of collections would delete it.
  */
 export class LeftoverWatch {
-  private found: readonly Leftover[] = []
+  private found: readonly Leftover[]
+  /** The leftovers that look like elements, and are not renamed yet. No search finds them again. */
+  private readonly lookalikes: Set<Leftover>
   /** `reserved.arrivals` when the last complete search began; -1 before the first search. */
   private searchedArrivals = -1
-  private searching: Promise<void> | undefined
   private nextAtMs: number
   private isWorking = false
   /** Why a key was not renamed in the last attempt. */
   private failure: string | undefined
 
+  /** @param foundAtStart The result of `findBeforeMigration`. */
   constructor(
     private readonly parts: LeftoverWatchParts,
+    foundAtStart: readonly Leftover[],
     nowMs: number,
   ) {
-    this.nextAtMs = nowMs + (parts.settings.renameReservedKeys ? 0 : FIRST_AFTER_MS)
+    this.found = foundAtStart
+    this.lookalikes = new Set(foundAtStart.filter((each) => each.looksLikeElement))
+    const isUrgent = parts.settings.renameReservedKeys || foundAtStart.length > 0
+    this.nextAtMs = nowMs + (isUrgent ? 0 : FIRST_AFTER_MS)
   }
 
   /** Call this once a second. */
   tick(nowMs: number): void {
-    const hasLeftovers = this.found.length > 0
-    // `requireNone` may have found leftovers before the first search was due.
-    if (hasLeftovers) this.nextAtMs = Math.min(this.nextAtMs, nowMs + AGAIN_AFTER_MS)
-    if (nowMs < this.nextAtMs || this.isWorking || (this.isCurrent && !hasLeftovers)) return
+    const isIdle = this.found.length === 0 && this.searchedArrivals === this.parts.reserved.arrivals
+    if (nowMs < this.nextAtMs || this.isWorking || isIdle) return
     if (this.parts.view() === undefined) return
     this.nextAtMs = nowMs + AGAIN_AFTER_MS
     void this.work()
-  }
-
-  /** @throws CassioError CASSIO_REFUSED if this node has leftovers; the store's errors. */
-  async requireNone(): Promise<void> {
-    while (!this.isCurrent) await this.search()
-    if (this.found.length > 0) throw new CassioError('CASSIO_REFUSED', this.describe())
   }
 
   findings(): readonly Finding[] {
     if (this.found.length === 0) return []
     const advice =
       this.failure === undefined
-        ? 'Restart it with --rename-reserved-keys. The keys then begin with the bytes FF 01.'
+        ? 'Restart it with --rename-reserved-keys. The keys then begin with the bytes FF 01. ' +
+          'Until then, backups lack them, and no keyspace can be created.'
         : `It keeps trying to rename ${this.failure}`
     const node = this.parts.settings.advertise
     return [{ kind: 'reserved-keys', node, message: this.describe(), advice }]
   }
 
-  private get isCurrent(): boolean {
-    return this.searchedArrivals === this.parts.reserved.arrivals
-  }
-
   private describe(): string {
     const { length } = this.found
-    const count = length === LEFTOVERS_MAX ? `${length} or more` : `${length}`
+    const count = length >= LEFTOVERS_MAX ? `${length} or more` : `${length}`
     const key = keyText(this.found[0]!.key)
     const what = 'of an earlier version that cannot be read'
     return length === 1
@@ -91,8 +88,9 @@ export class LeftoverWatch {
     this.isWorking = true
     try {
       await this.search()
-      if (this.parts.settings.renameReservedKeys && this.found.length > 0) {
-        await this.renameFound()
+      const due = this.parts.settings.renameReservedKeys ? this.found : [...this.lookalikes]
+      if (due.length > 0) {
+        await this.rename(due)
         await this.search()
       }
     } catch (error) {
@@ -103,28 +101,22 @@ export class LeftoverWatch {
     }
   }
 
-  private search(): Promise<void> {
-    this.searching ??= this.searchNow().finally(() => {
-      this.searching = undefined
-    })
-    return this.searching
-  }
-
-  private async searchNow(): Promise<void> {
+  private async search(): Promise<void> {
     const { store, reserved, settings, wallMs } = this.parts
     const { arrivals } = reserved
-    const { partitionBits } = settings
-    this.found = await findLeftovers({ store, reserved, partitionBits }, wallMs())
+    const found = await findLeftovers(store, settings.partitionBits, wallMs())
+    this.found = [...this.lookalikes, ...found]
     this.searchedArrivals = arrivals
   }
 
-  private async renameFound(): Promise<void> {
+  private async rename(leftovers: readonly Leftover[]): Promise<void> {
     const { parts } = this
     const { renameLeftover } = require('./rename-leftover') as typeof import('./rename-leftover')
     let failure: string | undefined
-    for (const leftover of this.found) {
+    for (const leftover of leftovers) {
       try {
         await renameLeftover(parts, parts.view()!, leftover, parts.wallMs())
+        this.lookalikes.delete(leftover)
       } catch (error) {
         if (!(error instanceof CassioError)) throw error
         failure ??= `${keyText(leftover.key)}: ${error.message.slice(0, REASON_LENGTH_MAX)}`
