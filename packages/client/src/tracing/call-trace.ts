@@ -51,7 +51,7 @@ export class CallTrace {
     if (this.context === undefined) return
     this.requests += 1
     this.last = attempt
-    writer.write(MessageType.TRACE, encodeTrace(attempt.id, this.context, true))
+    writer.write(MessageType.TRACE, encodeTrace(attempt.id, this.context))
   }
 
   /**

@@ -26,7 +26,7 @@ export type UserRule<Password = GivenPassword> =
   | { readonly do: 'remove-passwords' }
   | { readonly do: 'certificate'; readonly isAccepted: boolean }
   | ({ readonly do: 'grant' | 'revoke' } & Grant)
-  /** Older nodes would ignore a `keyspace` in 'grant', so keyspaces have rules of their own. */
+  /** The same in one keyspace. */
   | ({ readonly do: 'grant-in' | 'revoke-in'; readonly keyspace: string } & Grant)
   | { readonly do: 'revoke-all'; readonly kinds: readonly GrantKind[] }
   | { readonly do: 'allow' | 'withhold'; readonly categories: readonly Category[] }
@@ -55,7 +55,7 @@ export interface EditId {
 
 /**
  * What happens to an edit that adds a user or membership that exists, or that changes or removes
- * one that is missing. The statements of CQL need this choice, and it needs `FeatureLevel.roles`.
+ * one that is missing. The statements of CQL need this choice.
  */
 export type OnConflict = 'refuse' | 'skip'
 
@@ -133,7 +133,7 @@ export interface UsersAnswer {
   readonly tls: TlsRequirement
 }
 
-/** What a restore of users would do. Releases up to 0.5.0 answer with the users instead. */
+/** What a restore of users would do. */
 export interface RestorePreview {
   /** The epoch of the cluster map that was tried. */
   readonly epoch: number

@@ -13,7 +13,7 @@ export const PRIVILEGES = ['files', 'metrics', 'members', 'users', 'backup', 'su
 export const SCHEMA_PARTS = ['create', 'alter', 'drop'] as const
 /**
  * Grants for the CQL tables of one keyspace. Their `prefix` is the whole name of one table, or
- * empty for all tables. They need `FeatureLevel.cqlTables`.
+ * empty for all tables.
  */
 export const TABLE_GRANTS = ['read-table', 'write-table', 'schema', ...SCHEMA_PARTS] as const
 /** Cluster maps store a kind as its index in this list, so new kinds go to the end. */
@@ -133,11 +133,10 @@ export interface User {
   readonly grants: readonly Grant[]
   /** Kinds of access that the user lacks in spite of its grants, as after Redis' `-@write`. */
   readonly withheld: readonly Category[]
-  /** Absent if the user has none. Needs `FeatureLevel.userLimits`. */
+  /** Absent if the user has none. */
   readonly limits?: UserLimits
   /**
-   * For a user restored from another cluster: that cluster's id, which salts the passwords. Needs
-   * `FeatureLevel.cuts`.
+   * For a user restored from another cluster: that cluster's id, which salts the passwords.
    */
   readonly saltClusterId?: string
 }

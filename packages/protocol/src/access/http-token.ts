@@ -22,7 +22,7 @@ export function makeToken(secret: string, rights: Rights, expiresAtMs: number): 
 /**
  * Makes the cookie token for a browser that has logged in with the secret. It allows writes and the
  * administration of users. It is marked by a leading zero in its expiry, which `makeToken` never
- * writes. The proof covers that zero. Older nodes read the token as an ordinary one.
+ * writes. The proof covers that zero.
  */
 export function makeBrowserToken(secret: string, expiresAtMs: number): string {
   const claims = `${BROWSER_PREFIX}${Math.floor(expiresAtMs / 1_000).toString(36)}`

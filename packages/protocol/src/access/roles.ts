@@ -17,7 +17,7 @@ import {
 
 type Holder = Pick<User, 'name' | 'grants'>
 
-/** Nodes below `FeatureLevel.roles` cannot read a map that has a longer name. */
+/** A backup with a longer name needs version 3 of its format. */
 const EARLIER_NAME_LENGTH_MAX = 64
 
 const SUPERUSER_KINDS: readonly GrantKind[] = [
@@ -82,7 +82,7 @@ export function partsOfKind(kind: GrantKind): readonly GrantKind[] {
   return kind === 'schema' ? SCHEMA_PARTS : [kind]
 }
 
-/** Whether a user has a name or a grant that needs `FeatureLevel.roles`. */
+/** Whether a user has a name or a grant that came with roles. */
 export function needsRoles({ name, grants }: Holder): boolean {
   const isNew = ({ kind, keyspaceId }: Grant) =>
     keyspaceId === EVERY_KEYSPACE || GRANT_KINDS.indexOf(kind) > GRANT_KINDS.indexOf('schema')

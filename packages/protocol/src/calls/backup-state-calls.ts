@@ -20,10 +20,10 @@ export type BackupReport =
       readonly takenAtMs?: number
       /** The interval of a schedule. If absent, the recorded schedule is kept. */
       readonly everyMs?: number
-      /** What the new point lacks, if anything. It needs `FeatureLevel.backupHealth`. */
+      /** What the new point lacks, if anything. */
       readonly gaps?: PointGaps
     }
-  /** A test restore of a point has succeeded. It needs `FeatureLevel.backupHealth`. */
+  /** A test restore of a point has succeeded. */
   | { readonly action: 'tested'; readonly to: string; readonly restoreMs: number }
   /** Ends the schedule of one repository, or of all. */
   | { readonly action: 'stop'; readonly to?: string }
@@ -42,10 +42,10 @@ export type RestoreReport =
       readonly sinceEpoch?: number
     } & Pick<RestoreRecord, 'run' | 'request' | 'from' | 'point' | 'done' | 'position'>)
   | ({ readonly action: 'progress' } & Pick<RestoreRecord, 'run' | 'done' | 'position'>)
-  /** Ends the restore. Nodes up to 0.4.0 ignore `position`. */
+  /** Ends the restore. */
   | { readonly action: 'end'; readonly run: string; readonly position?: string }
   /**
-   * Forgets the unfinished restores with these `runs`, or all. Nodes up to 0.4.0 always forget all.
+   * Forgets the unfinished restores with these `runs`, or all.
    * A process that is still at work fails at its next report.
    */
   | { readonly action: 'cancel'; readonly runs?: readonly string[] }
@@ -53,7 +53,6 @@ export type RestoreReport =
 /**
  * A run that has taken a restore's record adds this to its changes of users, keyspaces and tables.
  * The leader makes such a change only while that run owns the record of an unfinished restore.
- * Needs `FeatureLevel.restoreRuns`.
  */
 export interface RestoreRun {
   readonly restoreRun?: string

@@ -26,7 +26,7 @@ export interface CutParams {
   readonly readsTables?: boolean | undefined
   /**
    * The keyspaces that the cut needs, besides keyspace 0. Others are left out if they lack a
-   * quorum. If absent, or below `FeatureLevel.backupHealth`, every keyspace needs a quorum.
+   * quorum. If absent, every keyspace needs a quorum.
    */
   readonly needsOnly?: readonly string[] | undefined
 }
@@ -41,7 +41,7 @@ export interface CutAnswer {
   readonly access?: Buffer
   /** The longest time for which one of `nodes` held its writes. */
   readonly heldMs: number
-  /** The ids of all members. Nodes up to 0.4.0 do not send them. */
+  /** The ids of all members. */
   readonly members?: readonly string[]
   /** The nodes that were all holding their writes at the moment of the cut. */
   readonly nodes: readonly CutNode[]
@@ -58,7 +58,7 @@ export interface CutAnswer {
   readonly lacking?: readonly Keyspace[]
   /** Set if no majority of Raft voters answered. The cut may then lack new keyspaces. */
   readonly lacksVoters?: true
-  /** Set if a full restore had begun, and not ended. Nodes up to 0.4.0 do not send it. */
+  /** Set if a full restore had begun, and not ended. */
   readonly isRestoring?: true
   /** By keyspace number. Absent if no keyspace has tables or user types. */
   readonly cqlSchemas?: readonly KeyspaceSchema[]

@@ -47,7 +47,7 @@ export interface LeaseTakeParams {
   /** The session's id: 32 random hex digits. By it, the node recognises a call that is resent. */
   readonly id: string
   readonly ttlMs: number
-  /** If set, fails with CASSIO_LOCKED while another holder has the name. Ignored by 0.2.0. */
+  /** If set, fails with CASSIO_LOCKED while another holder has the name. */
   readonly isRetake?: boolean
 }
 
@@ -74,7 +74,7 @@ export interface LeaseWriteParams extends LeaseSessionParams {
   }[]
   /**
    * The fence of the holder's first session, if the lease was retaken. Writes then do not replace
-   * the values of other holders (`FenceRules.isOfAnother`). Nodes of 0.2.0 ignore it.
+   * the values of other holders (`FenceRules.isOfAnother`).
    */
   readonly firstFence?: Moment
   /**

@@ -26,7 +26,6 @@ export interface SerialCondition {
 export type SerialCommand =
   /**
    * With `member`, the id of an entry, a lock's line is answered by its `excerptFor` that member.
-   * Nodes before 0.7.0 ignore it.
    */
   | { readonly do: 'get'; readonly member?: string }
   | {

@@ -27,7 +27,7 @@ export type StageStep =
       readonly ttlMs?: number
       /** The key stays as it is if it was changed after this stamp. */
       readonly unlessNewerThan?: StampText
-      /** A key with a value stays as it is. Nodes below `FeatureLevel.cuts` ignore this flag. */
+      /** A key with a value stays as it is. */
       readonly ifAbsent?: boolean
     }
   | { readonly do: 'discard' }

@@ -1,7 +1,7 @@
 /**
  * The control calls by which a restore writes CQL tables. A table is restored into a *filling*: a
  * hidden table with numbers of its own, which replaces the present table at the end. Any node
- * serves these calls, and each may be repeated. They need `FeatureLevel.cqlTables`.
+ * serves these calls, and each may be repeated.
  *
  * | method         | params               | result                                  |
  * | -------------- | -------------------- | --------------------------------------- |

@@ -25,7 +25,7 @@ export interface Percentiles {
   readonly p99: number | null
 }
 
-/** A member's traffic. The numbers are null if it has not answered or has an earlier release. */
+/** A member's traffic. The numbers are null if it has not answered. */
 export type MemberTraffic = { readonly id: string; readonly address: string } & {
   readonly [Name in keyof NodeTraffic]: NodeTraffic[Name] | null
 }

@@ -36,7 +36,7 @@ export interface ExpiryFilter {
   readonly expired: true
 }
 
-/** Selects the rows of the CQL table with this number. Node to node only, from feature level 8. */
+/** Selects the rows of the CQL table with this number. Node to node only. */
 export interface TableFilter {
   readonly table: number
   readonly keyspaceId: number

@@ -10,12 +10,12 @@ import { type KeyOwner, type Moment, NEVER } from './serial-record'
  *
  * | `owner` | who has written the value | the value belongs to |
  * | --- | --- | --- |
- * | 'lease' | a lease, from `FeatureLevel.leaseOwners` on | the session whose token is the fence |
+ * | 'lease' | a lease | the session whose token is the fence |
  * | 'none' | a writer without a token, after a delete | no lease |
  * | not stored | any other writer | the session whose token is the fence, if it lists the key |
  *
- * The last row covers leases below that feature level. It also covers clients that write with a
- * lease's token, as an import does. A change or delete without a token keeps the owner.
+ * The last row covers leases that were taken before 0.5.0. It also covers clients that write with
+ * a lease's token, as an import does. A change or delete without a token keeps the owner.
  */
 
 /** The parts of a key's state that say who owns it. */
@@ -48,6 +48,6 @@ export function ownerAfter(
     return token === fence && value !== undefined && owner === 'lease' ? owner : undefined
   }
   if (value === undefined || next.isDeletion === true) return 'none'
-  // Nodes below `FeatureLevel.leaseOwners` do not set `isDeletion`, so check the old value.
+  // A transaction left open before 0.5.0 lacks `isDeletion`, so check the old value.
   return owner ?? (isDeletedRow(key, value) ? 'none' : undefined)
 }

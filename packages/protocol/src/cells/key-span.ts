@@ -1,7 +1,7 @@
 /** Which keys a scan returns. A key must be within all bounds that are given. */
 export interface KeyBounds {
   readonly prefix?: Buffer
-  /** Only keys from this one on. Earlier releases ignore `from` and `to`, and return more keys. */
+  /** Only keys from this one on. */
   readonly from?: Buffer
   /** Only keys below this one. */
   readonly to?: Buffer

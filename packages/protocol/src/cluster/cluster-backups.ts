@@ -3,7 +3,7 @@ import { KEYSPACES_MAX } from '../cells/keyspace-keys'
 /**
  * The part of the cluster map that says how old the backups are, and how far restores have come.
  * This is kept in the map, not under a key, so that every node knows it without a read, and no
- * backup carries it into another cluster. It survives restarts. It needs `FeatureLevel.cuts`.
+ * backup carries it into another cluster. It survives restarts.
  *
  * @see docs/internals/formats/cluster-map.md
  */

@@ -1,7 +1,7 @@
 /** As `FilesSetting.address`, this keeps all files on the replicas instead of in a bucket. */
 export const LOCAL_FILES = 'local'
 
-/** Where a cluster keeps the content of large files. It needs `FeatureLevel.filesInBucket`. */
+/** Where a cluster keeps the content of large files. */
 export interface FilesSetting {
   /** s3://BUCKET/PREFIX, or 'local' for the replicas. */
   readonly address: string

@@ -210,7 +210,7 @@ export interface JoinParams {
   readonly cores?: number | undefined
   /** The node's option `add`. */
   readonly add?: boolean
-  /** As in the handshake message `Welcome`. Absent from nodes of earlier releases. */
+  /** Only the previous release reads it. */
   readonly mapFormat?: number
   /** The highest feature level that the node supports. */
   readonly featureLevelMax?: number

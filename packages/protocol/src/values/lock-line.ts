@@ -34,8 +34,8 @@ export interface LockLineEntry {
   /** The member's fencing token in hex digits. Absent if an SDK or a node before 0.7.0 wrote it. */
   readonly fence?: string
   /**
-   * A value of `beat`, and the wall clock of the node that first saw that value. SDKs and nodes
-   * before 0.7.0 copy it unchanged when they raise `beat`.
+   * A value of `beat`, and the wall clock of the node that first saw that value. In a line from
+   * before 0.7.0, `beat` may have risen since.
    */
   readonly seen?: readonly [beat: number, wallMs: number]
 }
@@ -136,8 +136,7 @@ export function keptForMs({ entries }: LockLine): number {
 
 /**
  * A change that is applied to whatever the line is by then, so it cannot lose to the heartbeats of
- * other members. `beat`, `leave` and `ask` hold an entry's id. Nodes before 0.7.0 know only the
- * first three.
+ * other members. `beat`, `leave` and `ask` hold an entry's id.
  */
 export type LineEdit =
   | { readonly join: LockLineEntry }

@@ -11,10 +11,7 @@ export type DataType = (typeof DataType)[keyof typeof DataType]
  * @see docs/internals/formats/data-types.md
  */
 export const ITEMS_VERSION = 1
-/**
- * The format version for streams that have consumer groups. Earlier releases refuse to read such a
- * stream, and so cannot lose its groups.
- */
+/** The format version for streams that have consumer groups. */
 export const GROUPS_VERSION = 2
 export const ITEMS_HEADER_BYTES = 8
 export const ITEMS_TYPE_AT = 1

@@ -14,8 +14,7 @@ import type { StoredValue } from './value'
  *
  * The record is MessagePack: [barred, transaction, [[key, value] …], renewal]. Each value in it is
  * null for a delete, and otherwise [bytes, kind, expiry], followed by true if `isDeletion` is set.
- * The renewal is optional: [transaction, count]. Nodes of earlier releases ignore `isDeletion` and
- * the renewal, and drop them when they write the record.
+ * The renewal is optional: [transaction, count]. Records of earlier releases have neither.
  */
 export interface TransactionRecord {
   /** An uncommitted transaction is aborted if the time in its id is not after this time. */

@@ -64,24 +64,18 @@ export class DiallerHandshake {
         'a secret is set here, but the node asks for none: it may be an impostor',
       )
     }
-    const claims = claimsOf(hello, challenge)
-    const texts = [channelLine(hello, binding) + claims]
-    // An old node behind a TLS proxy omits the `channelLine` from the text that its proof covers.
-    // So accept a proof of the claims alone, too.
-    if (hello.checksCertificate === true) texts.push(claims)
+    const text = channelLine(hello, binding) + claimsOf(hello, challenge)
     const theirs = [challenge.proof, ...(challenge.proofsAlso ?? [])]
-    const agreedText = (each: string) =>
-      texts.find((text) => {
-        const expected = proveSecret(each, 'acceptor', hello.nonce, challenge.nonce, text)
-        return theirs.some((proof) => proofMatches(expected, proof))
-      })
-    for (const each of [secret, ...(this.options.secretsAlso ?? [])]) {
-      const text = agreedText(each)
-      if (text === undefined) continue
-      return { proof: proveSecret(each, 'dialler', hello.nonce, challenge.nonce, text) }
+    const isProven = (each: string) => {
+      const expected = proveSecret(each, 'acceptor', hello.nonce, challenge.nonce, text)
+      return theirs.some((proof) => proofMatches(expected, proof))
+    }
+    const agreed = [secret, ...(this.options.secretsAlso ?? [])].find(isProven)
+    if (agreed !== undefined) {
+      return { proof: proveSecret(agreed, 'dialler', hello.nonce, challenge.nonce, text) }
     }
     const isBound = binding !== undefined && hello.checksCertificate !== true
-    throw secretMismatchError(secret, (each) => agreedText(each) !== undefined, isBound)
+    throw secretMismatchError(secret, isProven, isBound)
   }
 
   /**

@@ -64,14 +64,10 @@ export function withTracestate(context: TraceContext, text = ''): TraceContext {
   return members.length === 0 ? context : { ...context, state: members.join() }
 }
 
-/**
- * Encodes the body of a TRACE message.
- * @param takesState Whether the receiver can read a `tracestate`. A node of an older release would
- * drop a trace that has one.
- */
-export function encodeTrace(id: number, context: TraceContext, takesState = false): Buffer {
+/** Encodes the body of a TRACE message. */
+export function encodeTrace(id: number, context: TraceContext): Buffer {
   const { traceId, spanId, state } = context
-  const rest = takesState && state !== undefined ? `\t${state}` : ''
+  const rest = state === undefined ? '' : `\t${state}`
   const body = Buffer.from(`${' '.repeat(PARENT_AT)}00-${traceId}-${spanId}-01${rest}`, 'latin1')
   writeUint32(body, 0, id)
   return body

@@ -73,10 +73,6 @@ describe('handshake: channels', () => {
 
   test('handshake: a client that checks the certificate of a proxy: proven', () => {
     expect(shake(new DiallerHandshake(CHECKING, 's'), ONE, acceptor())).toEqual(CHECKING)
-    // A released node ignores the field.
-    const released = acceptor()
-    const proof = new DiallerHandshake(CHECKING, 's').onChallenge(released.onHello(CLIENT), ONE)
-    expect(released.onProof(proof)).toEqual(CLIENT)
   })
 })
 

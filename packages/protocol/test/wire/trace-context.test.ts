@@ -73,9 +73,8 @@ describe('trace context', () => {
       const given = text.split(',').map((each) => each.trim())
       expect(given.filter((each) => kept.includes(each))).toEqual(kept)
       expect(context.state ?? '').toMatch(/^[ -~]{0,512}$/)
-      const body = encodeTrace(7, context, true)
+      const body = encodeTrace(7, context)
       expect(decodeTrace(body, 0, body.length)).toEqual({ id: 7, parent: context })
-      expect(encodeTrace(7, context)).toEqual(encodeTrace(7, IDS))
     }
   })
 

@@ -115,20 +115,6 @@ export class PeerLink implements LinkOwner {
   commit: string | undefined
   /** The highest feature level that the peer supports. Undefined until it has been reached. */
   featureLevelMax: number | undefined
-  /** The latest format of cluster maps that the peer reads. */
-  mapFormat = 1
-  /** Whether the peer supports SERIAL operations and their cells. Undefined until reached. */
-  isSerial: boolean | undefined
-  /** Whether the peer hands over its Paxos promises when a key's replicas change. */
-  movesPromises = false
-  /** Whether the peer can read the short form of a watch's cursor. */
-  readsShortPlaces = false
-  /** Whether the peer reads streams with consumer groups. Undefined until it has been reached. */
-  knowsGroups: boolean | undefined
-  /** Whether the peer hides the keys of leases. Undefined until it has been reached. */
-  knowsLeases: boolean | undefined
-  /** Whether the peer knows `serial-accept-change`, a call that sends a cell as a difference. */
-  takesDifferences = false
   /** Why the latest attempt has failed, for errors and status. */
   lastError: CassioError | undefined
   /**
@@ -481,15 +467,8 @@ export class PeerLink implements LinkOwner {
     this.version = welcome.version
     this.commit = typeof welcome.commit === 'string' ? welcome.commit : undefined
     this.featureLevelMax = announcedLevel(welcome)
-    this.mapFormat = welcome.mapFormat ?? 1
-    this.isSerial = welcome.isSerial === true
-    this.movesPromises = welcome.movesPromises === true
-    this.readsShortPlaces = welcome.readsShortPlaces === true
-    this.knowsLeases = welcome.knowsLeases === true
-    this.knowsGroups = welcome.knowsGroups === true
-    this.takesDifferences = welcome.takesDifferences === true
     invariant(!this.open, 'a connection has one handshake')
-    if (!this.isResting) this.epochAtReturn = welcome.epoch ?? 0
+    if (!this.isResting) this.epochAtReturn = welcome.epoch
     this.open = true
     this.isResting = false
     this.neededUntilMs = this.ports.time.nowMs

@@ -220,7 +220,7 @@ export class AccessControl implements LoginOwner {
 
   /**
    * Returns the login for a request that a peer has forwarded.
-   * @param given Undefined from nodes of earlier releases, where all callers are the root user.
+   * @param given Undefined if the caller's login `isUnchecked`.
    */
   forwardedLogin(given: ForwardedLogin | undefined): Login {
     if (given === undefined) return this.own
