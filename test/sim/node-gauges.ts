@@ -57,7 +57,7 @@ export class NodeGauges {
     this.count('flushes', stats.flushes)
     this.count('rewrites', stats.rewrites)
     this.count('compactions', stats.compactions)
-    this.count('tombstonesForgotten', stats.tombstonesForgotten)
+    this.count('tombstonesForgotten', stats.tombstonesPurged)
     this.count('valueFiles', stats.valueFiles)
     this.count('damages', stats.damages.length)
     this.count('throttledMs', stats.throttledMs)

@@ -91,14 +91,4 @@ export class BatchReader<Header extends object> {
     // The window may end in the middle of the magic bytes.
     return found < 0 ? Math.max(from, this.end - magic.length + 1) : this.offset + found
   }
-
-  /** @deprecated The former name of `setWindow`. */
-  show(offset: number, bytes: Buffer): void {
-    this.setWindow(offset, bytes)
-  }
-
-  /** @deprecated The former name of `examine`. */
-  look(offset: number, fileBytes: number): BatchCheck<Header> {
-    return this.examine(offset, fileBytes)
-  }
 }

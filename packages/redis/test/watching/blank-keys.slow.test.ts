@@ -32,7 +32,7 @@ async function changeWithoutTrace(cluster: SimulatedCluster, nodes: number, key:
   for (let node = 0; node < nodes; node++) {
     const { store } = partsOf(cluster, node).serial.parts
     await cluster.run(store.compact())
-    expect(store.stats().tombstonesForgotten).toBeGreaterThan(0)
+    expect(store.stats().tombstonesPurged).toBeGreaterThan(0)
   }
   await cluster.run(other.disconnect())
 }

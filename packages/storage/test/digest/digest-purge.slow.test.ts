@@ -81,7 +81,7 @@ class Pair {
     await Promise.all(this.background)
     this.background = []
     for (const { store } of this.clients) {
-      done.purged += store.stats().tombstonesForgotten
+      done.purged += store.stats().tombstonesPurged
       done.merged += store.stats().compactions
       await store.close()
     }

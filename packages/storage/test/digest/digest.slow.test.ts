@@ -102,7 +102,7 @@ describe('digest', () => {
       }
       digests.push(leavesOf(await digestsIn(client.store, asked)))
       await client.store.compact()
-      expect(client.store.stats().tombstonesForgotten).toBeGreaterThan(0)
+      expect(client.store.stats().tombstonesPurged).toBeGreaterThan(0)
       digests.push(leavesOf(await digestsIn(client.store, asked)))
       await client.store.close()
       client = await openClient(node.ports)

@@ -88,10 +88,10 @@ describe('advancing proofs', () => {
       await fill(client)
       proof.provenMs = TOMBSTONES / 2
       await sim.sleep(10_000)
-      expect(client.store.stats().tombstonesForgotten).toBe(0)
+      expect(client.store.stats().tombstonesPurged).toBe(0)
       client.store.proofsMoved()
       await sim.sleep(1_000)
-      expect(client.store.stats().tombstonesForgotten).toBe(TOMBSTONES / 2 - 1)
+      expect(client.store.stats().tombstonesPurged).toBe(TOMBSTONES / 2 - 1)
       proof.provenMs = TOMBSTONES + 1
       client.store.proofsMoved()
       await sim.sleep(1_000)
@@ -136,7 +136,7 @@ describe('advancing proofs', () => {
           await client.write(makeCell({ key: `other-${i}`, ms: 4, tombstone: true }))
           await store.flush()
         }
-        expect(store.stats().tombstonesForgotten).toBe(PILE)
+        expect(store.stats().tombstonesPurged).toBe(PILE)
       })
     },
   )

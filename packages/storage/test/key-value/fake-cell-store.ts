@@ -59,8 +59,6 @@ export class FakeCellStore implements CellStore {
   private readonly seen = Buffer.alloc(64 * 1024)
 
   readonly reservedBuffer = undefined
-  readonly roomBuffer = undefined
-  readonly room = this.reserve
 
   constructor(private readonly partitionOf: (hash: number) => number) {}
 

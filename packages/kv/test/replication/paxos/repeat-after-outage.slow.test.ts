@@ -35,7 +35,7 @@ async function purge({ cluster, other, nodes }: Outage): Promise<void> {
   for (const node of nodes) {
     const { store } = partsOf(cluster, node).serial.parts
     await cluster.run(store.compact())
-    expect(store.stats().tombstonesForgotten).toBeGreaterThan(0)
+    expect(store.stats().tombstonesPurged).toBeGreaterThan(0)
   }
 }
 

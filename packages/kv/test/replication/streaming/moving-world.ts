@@ -150,7 +150,7 @@ export class MovingWorld {
       const node = random.below(NODES)
       if (random.chance(0.5)) {
         // The count begins anew with each start.
-        this.forgotten += storeOf(cluster, node).stats().tombstonesForgotten
+        this.forgotten += storeOf(cluster, node).stats().tombstonesPurged
         if (random.chance(0.5)) cluster.kill(node)
         else cluster.powerCut(node)
         await simulation.sleep(random.between(10, 1_500))
@@ -174,7 +174,7 @@ export class MovingWorld {
     for (let node = 0; node < NODES; node += 1) {
       const seat = rebalancer.seatOf(node)
       const contents = await contentsOf(cluster, node)
-      this.forgotten += storeOf(cluster, node).stats().tombstonesForgotten
+      this.forgotten += storeOf(cluster, node).stats().tombstonesPurged
       for (const { key, settled } of histories) {
         const found = contents.get(key)
         if (!rebalancer.holdersOf(partitionOfKey(key)).includes(seat)) {

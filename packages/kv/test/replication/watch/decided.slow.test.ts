@@ -310,7 +310,7 @@ test.each<[string, string, (client: CassioClient) => Promise<unknown>]>([
     for (const index of [0, 1]) {
       const { store } = partsOf(cluster, index)
       await cluster.run(store.compact())
-      expect(store.stats().tombstonesForgotten).toBeGreaterThan(0)
+      expect(store.stats().tombstonesPurged).toBeGreaterThan(0)
     }
     const events = await follow(cluster, 0, cursor)
     await cluster.advance(5_000)

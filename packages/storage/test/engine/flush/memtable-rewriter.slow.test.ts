@@ -184,9 +184,9 @@ describe('rewrite', () => {
         const value = tombstone ? '' : Buffer.alloc(100)
         await client.write(makeCell({ key, ms, value, tombstone }))
       }
-      const { rewrites, tombstones, tombstonesForgotten } = client.store.stats()
+      const { rewrites, tombstones, tombstonesPurged } = client.store.stats()
       expect(rewrites).toBeGreaterThan(10)
-      expect(tombstonesForgotten).toBeGreaterThan(150)
+      expect(tombstonesPurged).toBeGreaterThan(150)
       expect(tombstones).toBeLessThan(150)
       await client.store.close()
     })
