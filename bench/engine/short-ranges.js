@@ -172,8 +172,9 @@ async function measure(cells, store, state, { name, read, offset = 0 }) {
 async function measureState(state) {
   const directory = mkdtempSync(join(tmpdir(), 'cassio-ranges-'))
   const ports = nodePorts()
-  const options = { directory, sync: 'none', featureLevelMax: FEATURE_LEVEL_MAX }
+  const options = { directory, sync: 'none' }
   const cells = await openCellStore(options, ports)
+  await cells.raiseFeatureLevel(FEATURE_LEVEL_MAX)
   try {
     const store = new KeyValueStore(cells, { ...ports, partitionOf: () => 0, partitions: 1 })
     await state.prepare(store)

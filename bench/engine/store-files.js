@@ -21,7 +21,6 @@ const flags = readFlags({
 })
 const load = (name) => require(resolve(flags.repository, 'packages', name))
 const { Simulation } = load('env')
-const { FEATURE_LEVEL_MAX } = load('protocol')
 const { openStore, readRecord, STORE_OPTIONS, writeRecord } = load('storage')
 const { decodeManifest, encodeManifest } = load('storage/dist/manifest/format')
 const { segmentFile, valueFilePath } = load('storage/dist/values/value-file-id')
@@ -42,7 +41,6 @@ const OPTIONS = {
   directory: '/data',
   tableBytes: VALUE.length,
   valueFileBytesMin: 0,
-  featureLevelMax: FEATURE_LEVEL_MAX,
   ...('compressBottomRun' in STORE_OPTIONS && { compressBottomRun: false }),
 }
 const MANIFEST = '/data/MANIFEST'

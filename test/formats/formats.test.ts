@@ -10,6 +10,7 @@ import {
   cellKey,
   cellKeyLength,
   cellSize,
+  FEATURE_LEVEL_MIN,
   isTombstone,
   keyHash,
   stampMs,
@@ -24,7 +25,7 @@ import {
 } from '@cassiopeia/storage'
 import { ReservedTime } from '../../packages/kv/src/base/clock/reserved-time'
 
-/** A key as `make-fixtures.js` noted it. */
+/** A key as it was noted when the files were frozen. */
 interface ExpectedKey {
   readonly key: string
   /** Hexadecimal, like the key; null for a tombstone. */
@@ -53,7 +54,7 @@ async function expectedOf(version: string): Promise<Expected> {
   return JSON.parse(await readFile(join(__dirname, version, 'expected.json'), 'utf8')) as Expected
 }
 
-/** A copy of the files, opened with the real disk. */
+/** A copy of the files, opened with the real disk, and raised as a node's store is. */
 async function withStore(
   directory: string,
   { PARTITIONS }: Expected,
@@ -64,6 +65,7 @@ async function withStore(
   const options = { directory, partitions: PARTITIONS, partitionOf, proof: NEVER_PROVEN, ...more }
   const store = await openCellStore(options, nodePorts())
   try {
+    await store.raiseFeatureLevel(FEATURE_LEVEL_MIN)
     await use(store, partitionOf)
   } finally {
     await store.close()
@@ -184,8 +186,6 @@ describe('formats', () => {
           await expectContents(store, { ...expected, keys }, partitionOf)
         })
       }
-      // What earlier versions read.
-      expect((await readFile(join(directory, 'MANIFEST'))).readUInt16BE(16)).toBe(1)
     } finally {
       await remove()
     }

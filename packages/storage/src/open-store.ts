@@ -1,5 +1,5 @@
 import { type DiskLock, messageOf, nodePorts, systemCode } from '@cassiopeia/env'
-import { CassioError, featureLevelOf } from '@cassiopeia/protocol'
+import { CassioError, FEATURE_LEVEL_MIN, featureLevelOf } from '@cassiopeia/protocol'
 import { BATCH_HEADER_BYTES } from './commit-log/format'
 import { LogDamage, LogReplay } from './commit-log/replay'
 import { LogWriter } from './commit-log/writer'
@@ -14,6 +14,7 @@ import { Replayer } from './engine/write/replayer'
 import { WAITING_MAX } from './engine/write/write-delay'
 import { KeyValueStore } from './key-value/key-value-store'
 import { Manifest } from './manifest/manifest'
+import { WRITABLE_LEVEL_MIN } from './manifest/writable-level'
 import { ChunkPool } from './memtable/chunk-pool'
 import { parseStoreOptions, type StoreOptions, type StoreSettings } from './options'
 import { RereadingDisk } from './rereading-disk'
@@ -28,6 +29,7 @@ const SHORT_SEGMENTS_MAX = 32
 
 /**
  * Opens the key-value store in `options.directory`, and creates the directory when it is missing.
+ * It raises the store's feature level to that of the previous release, which cannot be undone.
  *
  * @param ports Clock, disk, threads and so on. Default: the real ones, without a log.
  * @throws CassioError CASSIO_CONFIG: wrong options; CASSIO_LOCKED: another process uses the
@@ -59,7 +61,7 @@ export async function openEmbedded(options: StoreOptions, given: StorePorts): Pr
     const rereading = new RereadingDisk(given, directory)
     const file = new WatermarkFile(directory, { ...given, disk: rereading })
     const disk = new WatermarkedDisk(rereading, file.watermarks)
-    const opened = await lockAndOpen({ ...parsed, directory }, options, { ...given, disk }, file)
+    const opened = await lockAndOpen({ ...parsed, directory }, { ...given, disk }, file)
     // A brief program would cancel the flush by closing the store.
     await opened.flushed
     return opened.store
@@ -71,13 +73,14 @@ export async function openEmbedded(options: StoreOptions, given: StorePorts): Pr
 
 /**
  * Opens the cell store of a node, whose caller supplies the stamps. It notices a lost log only if
- * the caller's disk is a `WatermarkedDisk`.
+ * the caller's disk is a `WatermarkedDisk`. The store keeps its feature level until the caller
+ * raises it.
  */
 export async function openCellStore(options: StoreOptions, ports: StorePorts): Promise<CellStore> {
   const settings = parseStoreOptions(options)
   try {
     await ports.disk.makeDirectory(settings.directory)
-    return (await lockAndOpen(settings, options, ports)).store
+    return (await lockAndOpen(settings, ports)).store
   } catch (error) {
     throw asOpeningError(settings.directory, error)
   }
@@ -91,14 +94,13 @@ interface Opened {
 
 async function lockAndOpen(
   settings: StoreSettings,
-  { featureLevelMax = Infinity }: StoreOptions,
   ports: StorePorts,
   watermarkFile?: WatermarkFile,
 ): Promise<Opened> {
   const lock = await ports.disk.lock(`${settings.directory}/LOCK`)
   try {
     await watermarkFile?.read()
-    return await openLocked(settings, featureLevelMax, ports, lock, watermarkFile)
+    return await openLocked(settings, ports, lock, watermarkFile)
   } catch (error) {
     await lock.release().catch((failure: unknown) => {
       // Only log this error: the first error explains why opening failed.
@@ -108,10 +110,9 @@ async function lockAndOpen(
   }
 }
 
-/** @param levelLimit A store with a higher feature level is refused. */
+/** @param watermarkFile Given for a store without a node. */
 async function openLocked(
   settings: StoreSettings,
-  levelLimit: number,
   ports: StorePorts,
   lock: DiskLock,
   watermarkFile: WatermarkFile | undefined,
@@ -127,8 +128,10 @@ async function openLocked(
   const tableDirectory = `${directory}/tables`
   await disk.makeDirectory(logDirectory)
   await disk.makeDirectory(tableDirectory)
-  const manifest = await Manifest.open(disk, directory, settings.partitions)
-  checkFeatureLevelMax(directory, featureLevelOf(manifest.state), levelLimit)
+  const isEmbedded = watermarkFile !== undefined
+  // Not the highest level, so that a program can go back to the previous release.
+  const firstLevel = isEmbedded ? FEATURE_LEVEL_MIN : WRITABLE_LEVEL_MIN
+  const manifest = await Manifest.open(disk, directory, settings.partitions, firstLevel)
   const space = new DiskSpaceMonitor(directory, settings.diskReserveBytes, ports)
   const cache = new BlockCache(cacheBytes(settings, 0), settings.blockBytes)
   let engine: StoreEngine | undefined
@@ -155,7 +158,7 @@ async function openLocked(
     const { memtables } = replayer
     await tables.removeOrphans()
     // Raise the feature level last, so that older releases can read the store if opening fails.
-    await tables.raiseFeatureLevel(settings.featureLevelMax)
+    if (isEmbedded) await tables.raiseFeatureLevel(firstLevel)
     const recovered = {
       ...report,
       tables: manifest.state.tables.length,

@@ -1,6 +1,5 @@
 import {
   type CassioError,
-  FEATURE_LEVEL_MAX,
   FIRST_LOCAL_PARTITION,
   type OptionTable,
   parseOptionTable,
@@ -105,12 +104,6 @@ export interface StoreOptions {
    * some microseconds. 1 to 1,048,576; default 256.
    */
   readonly openFilesMax?: number | undefined
-  /**
-   * The feature level (format version) to which opening raises the store. Opening fails if the
-   * store's is higher. Releases without that level can never open the store again. 0 to this
-   * release's highest. By default a store keeps its level, which is 0 for a new store.
-   */
-  readonly featureLevelMax?: number | undefined
   /** Number of partitions. 1 to 2^24; default 1. */
   readonly partitions?: number | undefined
   /**
@@ -127,9 +120,8 @@ export interface StoreOptions {
   readonly earlierPartitionOf?: PartitionOf | undefined
   /**
    * Rules for which key prefixes ("beginnings") each table records, so that a prefix scan can skip
-   * partitions. Needs feature level 2. Each table stores the rules that it was written with, so
-   * they may change at any time. Default: all keys are treated as text; with one partition, no
-   * rules.
+   * partitions. Each table stores the rules that it was written with, so they may change at any
+   * time. Default: all keys are treated as text; with one partition, no rules.
    */
   readonly beginnings?: readonly BeginningRule[] | undefined
   /** The rule by which tombstones are purged. Default: the rule of a store without replicas. */
@@ -254,12 +246,6 @@ export const STORE_OPTIONS: OptionTable<StoreOptions> = Object.freeze({
     'Only removals are accepted while the disk has fewer free bytes.',
   ),
   openFilesMax: integer(256, 1, MIB, 'Tables and value files that stay open between reads.'),
-  featureLevelMax: integer(
-    0,
-    0,
-    FEATURE_LEVEL_MAX,
-    'The store rises to this feature level for good; without the option it keeps its level.',
-  ),
   partitions: integer(1, 1, PARTITIONS_MAX, 'Number of partitions.'),
   partitionsMax: integer(0, 0, PARTITIONS_MAX, 'Permits further partitions, up to this number.'),
   partitionOf: {

@@ -7,12 +7,6 @@ export function wordsOf(bytes: Buffer): Uint32Array {
   return new Uint32Array(aligned.buffer, aligned.byteOffset, aligned.length / 4)
 }
 
-/** Converts numbers to big-endian u32, in place: the array cannot be used afterwards. */
-export function bytesOfWords(words: Uint32Array<ArrayBuffer>): Buffer {
-  const bytes = Buffer.from(words.buffer, words.byteOffset, words.byteLength)
-  return HOST_IS_LITTLE_ENDIAN ? bytes.swap32() : bytes
-}
-
 /** Copies as much of `from` into `to` as fits, and returns `to`. */
 export function resized<Words extends Uint8Array | Int32Array | Uint32Array | Float64Array>(
   from: Words,

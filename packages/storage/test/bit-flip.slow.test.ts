@@ -67,15 +67,13 @@ describe('bit flips', () => {
     await expectAnswers(world, world.disk, () => false)
   })
 
-  test.each([0, 2])(
-    'bit flips: a table: the damaged part is quarantined, all else is answered, verify finds it (level %d)',
-    async (level) => {
-      const world = await damageWorld('close', level)
+  test.each([1, 2])(
+    'bit flips: a table: the damaged part is quarantined, all else is answered, verify finds it (format %d)',
+    async (format) => {
+      const world = await damageWorld('close', format)
       const tables = await tablesOf(world.disk)
-      expect(tables.map(({ entry }) => entry.info.format ?? 1)).toEqual(
-        level ? [1, 2, 2] : [1, 1, 1],
-      )
-      for (const { path, parts, entry } of level ? tables.slice(1) : tables) {
+      expect(tables.map(({ entry }) => entry.info.format ?? 1)).toEqual([1, format, format])
+      for (const { path, parts, entry } of format === 2 ? tables.slice(1) : tables) {
         const tried = await eachBit(entry.info.bytes, byTier(211, 17), async (bit) => {
           const disk = world.disk.copy()
           disk.flipBit(path, bit)

@@ -7,7 +7,6 @@ import {
   cellKeyLength,
   cellSize,
   compareStamps,
-  FeatureLevel,
   isExpired,
   isTombstone,
   keyHash,
@@ -107,25 +106,21 @@ export class CrashWorkload {
       await this.fill(client, 14, 20)
       await this.snapshot(client, '/first')
     })
-    // From here on tables have format 2, beside those of format 1 until these are merged.
-    await this.phase(
-      { compression: 'deflate', featureLevelMax: FeatureLevel.tableFormat2 },
-      async (client) => {
-        await this.reads(client)
-        await this.fill(client, 20, 26)
-        await this.deletes(client, 6, 12)
-        await this.step('flush', client.store.flush())
-        await this.drop(client, DROPPED)
-        await this.fill(client, 26, 31)
-        await this.sim.sleep(60)
-        await this.step('compact', client.store.compact())
-        await this.snapshot(client, '/second')
-        await this.deletes(client, 12, 15)
-        await this.fill(client, 31, 34)
-        await this.step('verify', client.store.verify())
-        await this.reads(client)
-      },
-    )
+    await this.phase({ compression: 'deflate' }, async (client) => {
+      await this.reads(client)
+      await this.fill(client, 20, 26)
+      await this.deletes(client, 6, 12)
+      await this.step('flush', client.store.flush())
+      await this.drop(client, DROPPED)
+      await this.fill(client, 26, 31)
+      await this.sim.sleep(60)
+      await this.step('compact', client.store.compact())
+      await this.snapshot(client, '/second')
+      await this.deletes(client, 12, 15)
+      await this.fill(client, 31, 34)
+      await this.step('verify', client.store.verify())
+      await this.reads(client)
+    })
     this.finished = true
   }
 

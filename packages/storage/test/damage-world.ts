@@ -5,6 +5,7 @@ import { type CassioError, cellKey, isTombstone, keyHash } from '@cassiopeia/pro
 import { NEVER_PROVEN, type StoreOptions } from '../src'
 import { tableName } from '../src/file-names'
 import { decodeManifest, type ManifestTable } from '../src/manifest/format'
+import { WRITABLE_LEVEL_MIN } from '../src/manifest/writable-level'
 import { readRecord } from '../src/record-file'
 import { HEADER_BYTES } from '../src/table/format'
 import type { Position } from '../src/table/position'
@@ -13,6 +14,7 @@ import { openTableFile } from '../src/table/table-file'
 import { TableSections } from '../src/table/table-sections'
 import { readAllPages, UNLIMITED } from './engine/range/range-support'
 import { MemoryDisk, memoryPorts } from './memory-disk'
+import { makeStoreOld } from './old-formats'
 import { Model, makeCell, openClient, partitionOf, type TestClient } from './support'
 
 export const MANIFEST = '/data/MANIFEST'
@@ -37,12 +39,9 @@ export interface DamageWorld {
  * log of several segments. The sizes are such that no compaction starts.
  *
  * @param end With 'crash' the log lacks the mark that a clean close writes.
- * @param featureLevelMax With 2, the first table has format 1, and the others have format 2.
+ * @param format That of the later tables. The first table always has format 1.
  */
-export async function damageWorld(
-  end: 'close' | 'crash',
-  featureLevelMax = 0,
-): Promise<DamageWorld> {
+export async function damageWorld(end: 'close' | 'crash', format = 1): Promise<DamageWorld> {
   const disk = new MemoryDisk()
   const model = new Model()
   let ms = 1_000
@@ -57,11 +56,13 @@ export async function damageWorld(
   for (let i = 10; i < 40; i += 1) await write(plain, `key-${i}`, `plain ${i} `.repeat(4 + (i % 3)))
   await plain.store.flush()
   await plain.store.close()
-  const packed = await openDamaged(disk, { compression: 'deflate', featureLevelMax })
+  await makeStoreOld(disk)
+  const packed = await openDamaged(disk, { compression: 'deflate' })
   for (let i = 36; i < 46; i += 1) await write(packed, `key-${i}`, `packed ${i} `.repeat(9))
   for (let i = 10; i < 14; i += 1) await write(packed, `key-${i}`, undefined)
   await packed.store.flush()
   await packed.store.close()
+  if (format === 1) await makeStoreOld(disk)
   const logged = await openDamaged(disk)
   for (let i = 44; i < 64; i += 1) await write(logged, `key-${i}`, `logged ${i} `.repeat(4))
   for (const i of [15, 37, 50]) await write(logged, `key-${i}`, undefined)
@@ -79,7 +80,11 @@ export function openDamaged(
   options: Partial<StoreOptions> = {},
   lines: string[] = [],
 ): Promise<TestClient> {
-  return openClient(memoryPorts(disk, NOW_MS, lines), { ...OPTIONS, ...options })
+  return openClient(memoryPorts(disk, NOW_MS, lines), {
+    featureLevel: WRITABLE_LEVEL_MIN,
+    ...OPTIONS,
+    ...options,
+  })
 }
 
 export interface Leniency {

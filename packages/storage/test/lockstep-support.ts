@@ -13,6 +13,7 @@ import {
   keyHash,
 } from '@cassiopeia/protocol'
 import { NEVER_PROVEN, PROVEN_ALONE, type ShortRange } from '../src'
+import { WRITABLE_LEVEL_MIN } from '../src/manifest/writable-level'
 import { cellsIn, readAllPages } from './engine/range/range-support'
 import {
   copyCell,
@@ -52,8 +53,7 @@ export function randomOptions(random: KeyedRandom, stamps: Stamps): TestOptions 
     filterBitsPerKey: random.below(11),
     compression: (['none', 'deflate'] as const)[random.below(2)],
     compressBottomRun: true,
-    // A store keeps its level. So it has tables of format 1, then of both formats, then of format 2.
-    featureLevelMax: random.chance(0.4) ? FEATURE_LEVEL_MAX : undefined,
+    featureLevel: random.chance(0.4) ? FEATURE_LEVEL_MAX : WRITABLE_LEVEL_MIN,
     compactionBytesPerSecondMax: random.chance(0.2) ? 4 * 1_024 * 1_024 : 0,
     proof: stamps === 'ties' ? NEVER_PROVEN : PROVEN_ALONE,
     openFilesMax: random.chance(0.5) ? 1 + random.below(3) : undefined,

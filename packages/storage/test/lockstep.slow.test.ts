@@ -1,6 +1,12 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { KeyedRandom, nodePorts, type SimProcess, type Simulation } from '@cassiopeia/env'
+import {
+  type Disk,
+  KeyedRandom,
+  nodePorts,
+  type SimProcess,
+  type Simulation,
+} from '@cassiopeia/env'
 import { testSeeds } from '../../../test/seed'
 import { byTier } from '../../../test/tiers'
 import { digestsIn, digestsOf, leavesOf, request } from './digest/digest-support'
@@ -18,10 +24,12 @@ import {
   Viewer,
   writeGroup,
 } from './lockstep-support'
+import { makeStoreOld } from './old-formats'
 import { Model, openClient, simulate, type TestClient, type TestOptions } from './support'
 
 /** Where a store under test runs. */
 interface Environment {
+  readonly disk: Disk
   readonly open: (options: TestOptions) => Promise<TestClient>
   readonly directory: string
   readonly wallMs: () => number
@@ -53,6 +61,9 @@ class StoreUnderTest {
     await Promise.all(this.background)
     this.background = []
     await this.client.store.close()
+    // The store then has tables of format 1, and of both formats after its next flush.
+    const { disk, directory } = this.environment
+    if (this.random.chance(0.4)) await makeStoreOld(disk, directory)
   }
 
   /**
@@ -148,6 +159,7 @@ async function lockstep(
 
 function simulated(sim: Simulation, node: SimProcess): Environment {
   return {
+    disk: node.ports.disk,
     open: (options) => openClient(node.ports, options),
     directory: '/data',
     wallMs: () => node.ports.clock.wallMs(),
@@ -183,6 +195,7 @@ describe('store: lockstep', () => {
     try {
       await lockstep(new KeyedRandom(seed, 'lockstep'), byTier(80, 200), [
         {
+          disk: ports.disk,
           open: (options) => openClient(ports, options),
           directory: `${parent}/data`,
           wallMs: () => ports.clock.wallMs(),

@@ -229,13 +229,18 @@ export function describeCells(cells: readonly Buffer[]): string[] {
   return cells.map((cell) => cell.toString('hex'))
 }
 
-export type TestOptions = Partial<StoreOptions>
+export interface TestOptions extends Partial<StoreOptions> {
+  /** `openClient` raises the store to this level, as a node's cluster map does. */
+  readonly featureLevel?: number | undefined
+}
 
 export async function openClient(
   ports: StorePorts,
-  options: TestOptions = {},
+  { featureLevel, ...options }: TestOptions = {},
 ): Promise<TestClient> {
-  return new TestClient(await openCellStore(storeOptions(options), ports))
+  const store = await openCellStore(storeOptions(options), ports)
+  if (featureLevel !== undefined) await store.raiseFeatureLevel(featureLevel)
+  return new TestClient(store)
 }
 
 /** Like `openClient`, but the store keeps watermarks, as that of `openStore` does. */

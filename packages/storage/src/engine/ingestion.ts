@@ -15,7 +15,6 @@ import type { IngestedRuns } from './compact/ingested-runs'
 import { compressionOf } from './compact/job-tables'
 import type { EngineParts } from './engine-parts'
 import { asStorageError, closed, diskFull } from './store-errors'
-import { tableFormatOf } from './table-format'
 import type { Committer } from './write/committer'
 
 export interface IngestionParts extends EngineParts {
@@ -102,7 +101,9 @@ export class Ingestion implements StoreIngestion {
     this.output = new JobOutput(ports.disk, {
       directory: `${settings.directory}/tables`,
       settings: {
-        ...tableFormatOf(settings, tables.state),
+        blockBytes: settings.blockBytes,
+        filterBitsPerKey: settings.filterBitsPerKey,
+        beginnings: settings.beginnings,
         // These tables may become the bottom run without any merge.
         compression: compressionOf(settings, [], true),
         tableBytes: settings.memtableBytes,

@@ -5,6 +5,11 @@ export function closed(): CassioError {
   return new CassioError('CASSIO_CLOSED', 'the store is closed')
 }
 
+export function notWritable(featureLevel: number): CassioError {
+  const message = `the store has feature level ${featureLevel}, and writes no tables until it is raised`
+  return new CassioError('CASSIO_STORAGE', message)
+}
+
 export function diskFull(): CassioError {
   return new CassioError('CASSIO_DISK_FULL', 'write refused: the disk is full')
 }

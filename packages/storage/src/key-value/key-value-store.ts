@@ -203,7 +203,7 @@ export class KeyValueStore {
     return this.cells.verify()
   }
 
-  /** The store's feature level: see the option `featureLevelMax`. */
+  /** The version of the store's formats. A release that lacks this level cannot open the store. */
   get featureLevel(): number {
     return this.cells.featureLevel
   }

@@ -3,6 +3,7 @@ import {
   FEATURE_LEVEL_MAX,
   FeatureLevel,
   featureLevelOf,
+  invariant,
   LOCAL_SLOTS,
   STAMP_BYTES,
 } from '@cassiopeia/protocol'
@@ -17,33 +18,33 @@ import { Drops } from './drops'
  * Pure. Big-endian.
  * @see docs/internals/formats/manifest.md
  *
- *   0  u16  version of this layout: 4 with a feature level, else 3 with value files, else 2 with
- *           dropped partitions, else 1
- *   2  u48  number of the next table
- *   8  u48  number of the next run
- *  14  u48  the oldest segment of the commit log that is needed
- *  20  u32  number of partitions
- *  24  u32  number of tables
- *  28  the tables
+ *   0  u16  version of this layout: 4. Future layouts raise the feature level instead
+ *   2  u16  feature level
+ *   4  u48  number of the next table
+ *  10  u48  number of the next run
+ *  16  u48  the oldest segment of the commit log that is needed
+ *  22  u32  number of partitions
+ *  26  u32  number of tables
+ *  30  the tables, the dropped partitions, and the value files (see `encodeValues`)
  *
  * A table: u48 number, u8 kind, u8 flags (1 applied, 2 has `after`, 4 format 2), u48 run, u48
  * bytes, u32 blocks, u48 cells, u48 cell bytes, 16 B smallest stamp, 16 B largest stamp, u48
  * `halfExpiredMs`, u32 footer CRC, the positions of the first and the last cell, and `after` if the
  * table has it. A position: u32 partition, u16 key length, key.
  *
- * In version 2 the dropped partitions follow, as rows of consecutive partitions: u32 number of
- * rows, and for each row u32 first partition, u32 count, and a u48 table number. The row's
- * partitions are hidden in all tables with lower numbers. In version 3 the value files come after
- * that: see `encodeValues`. Version 4 is version 3 with the feature level, a u16, directly after
- * the version. Future layouts raise the feature level instead of the version.
+ * The dropped partitions are rows of consecutive partitions: u32 number of rows, and for each row
+ * u32 first partition, u32 count, and a u48 table number. The row's partitions are hidden in all
+ * tables with lower numbers.
+ *
+ * Versions 1 to 3 are only read. Version 3 lacks the feature level, version 2 the value files too,
+ * and version 1 also the dropped partitions.
  */
 const VERSION = 1
-const VERSION_WITH_DROPS = 2
 const VERSION_WITH_VALUES = 3
 const VERSION_WITH_LEVEL = 4
 const LEVEL_BYTES = 2
 const DROP_ROW_BYTES = 4 + 4 + 6
-const FIXED_BYTES = 28
+const FIXED_BYTES = 30
 const TABLE_FIXED_BYTES = 6 + 1 + 1 + 6 + 6 + 4 + 6 + 6 + 2 * STAMP_BYTES + 6 + 4
 const POSITION_FIXED_BYTES = 6
 const Flag = Object.freeze({ applied: 1, after: 2, format2: 4 })
@@ -81,35 +82,26 @@ export interface ManifestState {
   readonly featureLevel?: number
 }
 
+/** @param state Must have a feature level. */
 export function encodeManifest(state: ManifestState): Buffer {
   const { featureLevel } = state
-  if (featureLevel === undefined) return encodeFiles(state, state.valueFiles.length > 0)
-  const bytes = Buffer.concat([Buffer.alloc(LEVEL_BYTES), encodeFiles(state, true)])
-  bytes.writeUInt16BE(featureLevel, bytes.writeUInt16BE(VERSION_WITH_LEVEL, 0))
-  return bytes
-}
-
-/** Encodes version 1, 2 or 3. */
-function encodeFiles(state: ManifestState, hasValues: boolean): Buffer {
+  invariant(featureLevel !== undefined, 'a manifest without a feature level is never written')
   const rows = dropRows(state.drops)
-  const version = hasValues ? VERSION_WITH_VALUES : rows.length > 0 ? VERSION_WITH_DROPS : VERSION
   const endOfTables = state.tables.reduce((sum, table) => sum + tableBytes(table), FIXED_BYTES)
-  const bytes = Buffer.alloc(
-    version === VERSION ? endOfTables : endOfTables + 4 + rows.length * DROP_ROW_BYTES,
-  )
-  bytes.writeUInt16BE(version, 0)
-  bytes.writeUIntBE(state.nextNumber, 2, 6)
-  bytes.writeUIntBE(state.nextRun, 8, 6)
-  bytes.writeUIntBE(state.logFirst, 14, 6)
-  bytes.writeUInt32BE(state.partitions, 20)
-  bytes.writeUInt32BE(state.tables.length, 24)
+  const bytes = Buffer.alloc(endOfTables + 4 + rows.length * DROP_ROW_BYTES)
+  bytes.writeUInt16BE(VERSION_WITH_LEVEL, 0)
+  bytes.writeUInt16BE(featureLevel, 2)
+  bytes.writeUIntBE(state.nextNumber, 4, 6)
+  bytes.writeUIntBE(state.nextRun, 10, 6)
+  bytes.writeUIntBE(state.logFirst, 16, 6)
+  bytes.writeUInt32BE(state.partitions, 22)
+  bytes.writeUInt32BE(state.tables.length, 26)
   let at = FIXED_BYTES
   for (const table of state.tables) at = writeTable(bytes, at, table)
-  if (version !== VERSION) at = bytes.writeUInt32BE(rows.length, at)
+  at = bytes.writeUInt32BE(rows.length, at)
   for (const { first, count, table } of rows) {
     at = bytes.writeUIntBE(table, bytes.writeUInt32BE(count, bytes.writeUInt32BE(first, at)), 6)
   }
-  if (!hasValues) return bytes
   const infos = state.tables.map(({ info }) => info)
   return Buffer.concat([bytes, encodeValues(state.valueFiles, infos)])
 }
@@ -301,7 +293,7 @@ const FILE_BYTES = 12
 const USE_BYTES = 10
 
 /**
- * The part of a manifest of version 3 that describes value files.
+ * The part of a manifest that describes value files.
  *
  *   u32  number of files; for each: u48 the file, u48 its bytes
  *   for each table, in order: u32 how many of these files it refers to; for each of them: u32 its

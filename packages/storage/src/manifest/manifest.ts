@@ -21,11 +21,17 @@ export class Manifest {
    * Reads the manifest of the store in `directory`, or creates the first one.
    *
    * @param partitions The number of partitions with which the store is opened.
+   * @param featureLevel The level of a new store.
    * @throws CassioError CASSIO_CORRUPT when the manifest is damaged, or is missing although there
    * are tables or log segments: only the manifest says which of them count. CASSIO_CONFIG when the
    * store was created with another number of partitions.
    */
-  static async open(disk: Disk, directory: string, partitions: number): Promise<Manifest> {
+  static async open(
+    disk: Disk,
+    directory: string,
+    partitions: number,
+    featureLevel: number,
+  ): Promise<Manifest> {
     const path = `${directory}/MANIFEST`
     const payload = await readRecord(disk, path)
     if (payload !== undefined) {
@@ -60,6 +66,7 @@ export class Manifest {
       tables: [],
       drops,
       valueFiles: [],
+      featureLevel,
     }
     const manifest = new Manifest(disk, path, empty)
     await manifest.write(empty)

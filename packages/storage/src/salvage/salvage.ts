@@ -1,7 +1,6 @@
 import { type Disk, unlessMissing } from '@cassiopeia/env'
 import {
   cellKey,
-  FeatureLevel,
   FIRST_LOCAL_PARTITION,
   isTombstone,
   keyHash,
@@ -15,6 +14,7 @@ import { linkOrCopy, removeIfThere, syncDirectory } from '../file-operations'
 import { JobOutput } from '../jobs/job-output'
 import { Drops } from '../manifest/drops'
 import { decodeManifest, encodeManifest, type ManifestState } from '../manifest/format'
+import { WRITABLE_LEVEL_MIN } from '../manifest/writable-level'
 import type { PartitionOf } from '../memtable/key-bytes'
 import { readRecord, writeRecord } from '../record-file'
 import { FOOTER_BYTES, readFooterInfo } from '../table/format'
@@ -76,7 +76,7 @@ interface Gap {
 const START: Position = { partition: -1, key: Buffer.alloc(0) }
 const END: Position = { partition: Infinity, key: Buffer.alloc(0) }
 const FILE_NAME = /^(\d{16})\.(log|table|values)(\.damaged-\d+)?$/
-/** New tables have format 1, which every feature level reads. Compaction rewrites them. */
+/** New tables get their outlines and their compression from later merges. */
 export const TABLES = {
   blockBytes: 4096,
   filterBitsPerKey: 10,
@@ -94,7 +94,8 @@ export const TABLES = {
  * 3. The manifest is written. Until then files are only added, so after a crash, run it again.
  *
  * Nothing shows that a table is missing, or that compaction had already replaced one. In the second
- * case a deleted value returns if its tombstone was purged.
+ * case a deleted value returns if its tombstone was purged. A store below `WRITABLE_LEVEL_MIN` is
+ * raised to it.
  *
  * The caller must hold the directory's lock. Errors are the disk's own, so pass a `RereadingDisk`.
  * @see RocksDB's `RepairDB`.
@@ -347,10 +348,7 @@ class Salvage {
       const file = await disk.open(this.valuePath(id), 'read')
       valueFiles.push({ file: id, bytes: await file.size().finally(() => file.close()) })
     }
-    const featureLevel = Math.max(
-      base.featureLevel ?? options.featureLevel,
-      infos.some(({ format }) => format === 2) ? FeatureLevel.tableFormat2 : 0,
-    )
+    const featureLevel = Math.max(base.featureLevel ?? options.featureLevel, WRITABLE_LEVEL_MIN)
     if (options.isManifestLost) {
       // The log begins anew, and the report names what is missing from the former one.
       await removeIfThere(disk, `${options.directory}/${WATERMARK_FILE}`)
@@ -362,7 +360,7 @@ class Salvage {
       nextRun: base.nextRun + runs.length,
       tables: [...base.tables, ...added],
       valueFiles,
-      ...(featureLevel > 0 && { featureLevel }),
+      featureLevel,
     }
     await writeRecord(disk, `${options.directory}/MANIFEST`, encodeManifest(state))
   }

@@ -1,8 +1,9 @@
 import { type Disk, unlessMissing } from '@cassiopeia/env'
-import { cellKey, keyHash } from '@cassiopeia/protocol'
+import { cellKey, featureLevelOf, keyHash } from '@cassiopeia/protocol'
 import { tableName } from '../file-names'
 import { JobOutput } from '../jobs/job-output'
 import { decodeManifest, encodeManifest, type ManifestTable } from '../manifest/format'
+import { WRITABLE_LEVEL_MIN } from '../manifest/writable-level'
 import { readRecord, writeRecord } from '../record-file'
 import { PartitionSet } from '../table/partition-set'
 import { comparePositions } from '../table/position'
@@ -17,7 +18,8 @@ import { type FoundCell, scrapeTable } from './scrape'
  * are given up: their keys then have an older version, or none.
  *
  * A new table has a part of the old one's range, so it takes that table's place in its run. Only
- * the write of the manifest changes the store, so after a crash, call this again.
+ * the write of the manifest changes the store, so after a crash, call this again. It raises a
+ * store below `WRITABLE_LEVEL_MIN` to that level.
  *
  * The caller must hold the directory's lock. Errors are the disk's own.
  * @param disk A `RereadingDisk`. With another disk, a bad sector ends the scrub with an error,
@@ -67,7 +69,9 @@ export async function scrubStore(
   await beforeChange(damaged)
   const used = new Set(tables.flatMap(({ info }) => (info.values ?? []).map(({ file }) => file)))
   const valueFiles = state.valueFiles.filter(({ file }) => used.has(file))
-  const scrubbed = { ...state, tables, valueFiles, drops: state.drops.neededBy(tables), nextNumber }
+  const drops = state.drops.neededBy(tables)
+  const featureLevel = Math.max(featureLevelOf(state), WRITABLE_LEVEL_MIN)
+  const scrubbed = { ...state, tables, valueFiles, drops, nextNumber, featureLevel }
   await writeRecord(disk, `${directory}/MANIFEST`, encodeManifest(scrubbed))
 }
 

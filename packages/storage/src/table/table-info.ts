@@ -75,8 +75,6 @@ export interface TableSettings {
   readonly compression: BlockCompression
   /** A merge starts a new table when the current table exceeds this size. */
   readonly tableBytes: number
-  /** Absent for format 1, which ignores the next two fields. */
-  readonly format?: 2 | undefined
   /** Which key prefixes go into *outlines*, the Bloom filters for scans. Default: none. */
   readonly beginnings?: readonly BeginningRule[] | undefined
   /** The size of each piece of the index and of the outlines. Default `blockBytes`. */

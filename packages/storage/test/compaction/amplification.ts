@@ -94,6 +94,7 @@ export function amplification(
       const position = { partition: 0, key: Buffer.alloc(1) }
       const info = {
         number: run,
+        format: 2 as const,
         bytes,
         cellBytes: bytes,
         cells: bytes,

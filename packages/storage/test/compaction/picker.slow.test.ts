@@ -19,7 +19,7 @@ function runs(...sizesMib: readonly (number | readonly number[])[]): DataRun[] {
 
 function info(number: number, bytes: number, span = 'az', halfExpiredMs = 0) {
   const [first, last] = [...span].map((key) => ({ partition: 0, key: Buffer.from(key) }))
-  const sizes = { bytes, cellBytes: bytes, cells: bytes / 100 }
+  const sizes = { bytes, cellBytes: bytes, cells: bytes / 100, format: 2 } as const
   const stamps = { minStamp: Buffer.alloc(16), maxStamp: Buffer.alloc(16) }
   return { number, ...sizes, ...stamps, first: first!, last: last!, halfExpiredMs }
 }

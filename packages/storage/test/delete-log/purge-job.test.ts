@@ -266,7 +266,7 @@ describe('purge job', () => {
           ...SETTINGS,
           filterBitsPerKey: random.below(3),
           compression: random.below(2) === 0 ? 'none' : 'deflate',
-          ...(random.below(2) === 0 && { format: 2, pieceBytes: 128 }),
+          ...(random.below(2) === 0 ? { pieceBytes: 128 } : { format: 1 }),
         })
         const dead = random.below(2) * random.below(values.length)
         const hidden = Uint32Array.from([0, 1, 2, 3].filter(() => random.below(4) === 0))
@@ -335,12 +335,12 @@ describe('purge job', () => {
         if (fault === 'a damaged index') await world.flipByte(info.number, indexAt)
         let reads = 0
         const handles = watchTable(world, job.data[0]!, (offset) => {
-          reads += 1
-          if (offset < SETTINGS.blockBytes)
-            throw Object.assign(new Error('bad sector'), { code: 'EIO' })
+          const isBadSector = offset < SETTINGS.blockBytes
+          if (fault === 'a bad sector' ? isBadSector : offset === indexAt) reads += 1
+          if (isBadSector) throw Object.assign(new Error('bad sector'), { code: 'EIO' })
         })
         expect((await world.run<JobResult>(job)).purged).toBe(0)
-        expect(reads).toBeLessThan(10)
+        expect(reads).toBeLessThanOrEqual(2)
         expect(handles.size).toBe(0)
       })
     },

@@ -3,6 +3,8 @@ import { cellKey, keyHash, reconcile } from '@cassiopeia/protocol'
 import { testSeeds } from '../../../../test/seed'
 import { byTier } from '../../../../test/tiers'
 import { NEVER_PROVEN } from '../../src'
+import { decodeManifest } from '../../src/manifest/format'
+import { readRecord } from '../../src/record-file'
 import { TINY } from '../crash-workload'
 import {
   describeCells,
@@ -17,7 +19,6 @@ import {
 } from '../support'
 
 const ALL = Array.from({ length: PARTITIONS }, (_, partition) => partition)
-const RECORD_HEADER_BYTES = 16
 const LARGE = { memtableBytes: 16 * 1_024, tableBytes: 16 * 1_024, blockBytes: 1_024 }
 
 /** The partition depends mostly on the first characters of the key. */
@@ -43,8 +44,8 @@ async function fill(client: TestClient, ms: number, { keys = 400, bytes = 100 } 
   return written
 }
 
-function manifestVersion(node: SimProcess): number {
-  return node.disk.peek('/data/MANIFEST').readUInt16BE(RECORD_HEADER_BYTES)
+async function storedDrops({ ports }: SimProcess): Promise<number> {
+  return decodeManifest((await readRecord(ports.disk, '/data/MANIFEST'))!).drops.partitions.length
 }
 
 function outside(partitions: readonly number[], cells: readonly Buffer[]): Buffer[] {
@@ -89,10 +90,9 @@ describe('drop', () => {
       const client = await openClient(ports, LARGE)
       const cells = await fill(client, 1)
       await client.store.drop(ALL.slice(1))
-      expect(manifestVersion(node)).toBe(2)
+      expect(await storedDrops(node)).toBeGreaterThan(0)
       await client.store.compact()
-      // Versions of the program without drops can read the manifest again.
-      expect(manifestVersion(node)).toBe(1)
+      expect(await storedDrops(node)).toBe(0)
       await client.write(outside(ALL.slice(1), cells)[0]!)
       calls.length = 0
       await client.store.drop(ALL.slice(1))

@@ -4,6 +4,7 @@ import { testSeeds } from '../../../../test/seed'
 import { NEVER_PROVEN, Visit } from '../../src'
 import { InlineReads } from '../../src/engine/read/inline-reads'
 import { BlockCache } from '../../src/table/block-cache'
+import { makeStoreOld } from '../old-formats'
 import {
   copyCell,
   describeCells,
@@ -13,6 +14,7 @@ import {
   PARTITIONS,
   simulate,
   type TestClient,
+  type TestOptions,
 } from '../support'
 import { cellsIn, readAllPages } from './range/range-support'
 
@@ -84,17 +86,23 @@ describe('evictions', () => {
         return random.chance(quick)
       })
       await sim.run(async () => {
-        const client = await openClient(node.ports, {
+        const options: TestOptions = {
           blockBytes: random.chance(0.5) ? 512 : 4_096,
           tableBytes: random.chance(0.5) ? 4_096 : 0,
           valueFileBytesMin: 200,
           openFilesMax: 1,
           sync: 'none',
           proof: NEVER_PROVEN,
-        })
-        const { store } = client
+        }
+        let client = await openClient(node.ports, options)
         const model = new Model()
         for (let round = 0; round < 5; round += 1) {
+          if (round === 2) {
+            await client.store.close()
+            await makeStoreOld(node.ports.disk)
+            client = await openClient(node.ports, { ...options, featureLevel: 2 })
+          }
+          const { store } = client
           const cells = Array.from({ length: 100 }, (_, i) => {
             const value = random.bytes(random.chance(0.2) ? 300 : 60)
             const [key, ms] = [keyOf(random.below(KEYS)), 1 + round * 100 + i]
@@ -110,16 +118,13 @@ describe('evictions', () => {
             }
           }
           const change = async () => {
-            await Promise.all([
-              round % 2 === 0 ? store.flush() : store.compact(),
-              round === 1 && sim.sleep(random.below(40)).then(() => store.raiseFeatureLevel(2)),
-            ])
+            await (round % 2 === 0 ? store.flush() : store.compact())
             isChanging = false
           }
           await Promise.all([change(), read(), read()])
           await expectReads(client, model, random)
         }
-        await store.close()
+        await client.store.close()
       })
     },
   )

@@ -22,7 +22,7 @@ const keyOf = (slot: number | undefined, i: number) =>
   Buffer.concat([slot === undefined ? Buffer.of() : localKeyPrefix(slot), Buffer.from(`${i}-key`)])
 
 const open = ({ ports }: SimProcess, options?: TestOptions) =>
-  openClient(ports, { featureLevelMax: FeatureLevel.indexes, proof: NEVER_PROVEN, ...options })
+  openClient(ports, { featureLevel: FeatureLevel.indexes, proof: NEVER_PROVEN, ...options })
 const tablesOf = ({ store }: TestClient) => (store as StoreEngine).parts.tables.state.tables
 const localCells = (client: TestClient) =>
   tablesOf(client).reduce((sum, table) => sum + (isLocalTable(table) ? table.info.cells : 0), 0)

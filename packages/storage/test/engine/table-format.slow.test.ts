@@ -6,6 +6,7 @@ import { Compactor } from '../../src/engine/compact/compactor'
 import { MeteredDisk } from '../../src/jobs/metered-disk'
 import { decodeManifest } from '../../src/manifest/format'
 import { readRecord } from '../../src/record-file'
+import { makeStoreOld } from '../old-formats'
 import {
   makeCell,
   openClient,
@@ -50,7 +51,7 @@ describe('table format 2', () => {
     jest.spyOn(Compactor.prototype, 'wake').mockImplementation(() => {})
     const { sim, node } = simulate(1)
     await sim.run(async () => {
-      const { store } = await openClient(node.ports, { ...OPTIONS, featureLevelMax: 2 })
+      const { store } = await openClient(node.ports, OPTIONS)
       for (let run = 0; run < 17; run += 1) {
         await fill(store, partitionOf, { from: run, to: 51_000, step: 17, tombstone: run >= 9 })
       }
@@ -78,7 +79,6 @@ describe('table format 2', () => {
         ...OPTIONS,
         partitions: partitions.length,
         partitionOf: byRemainder,
-        featureLevelMax: 2,
       }
       const store = await openCellStore(storeOptions(options), { ...node.ports, disk })
       await fill(store, byRemainder, { to: 40_000 })
@@ -106,9 +106,12 @@ describe('table format 2', () => {
       for (let i = 0; i < 36_000; i += 97) expect(client.read(keyOf(i))).toBeDefined()
     }
     await sim.run(async () => {
+      const { store } = await openClient(node.ports, OPTIONS)
+      await fill(store, partitionOf, { to: 30_000 })
+      await fill(store, partitionOf, { from: 30_000, to: 36_000, tombstone: true })
+      await store.close()
+      await makeStoreOld(node.ports.disk)
       const client = await openClient(node.ports, { ...OPTIONS, diskReserveBytes: 0 })
-      await fill(client.store, partitionOf, { to: 30_000 })
-      await fill(client.store, partitionOf, { from: 30_000, to: 36_000, tombstone: true })
       await sleep(node.ports.timers, 5_000)
       expect(await formatsOf(node)).toEqual([1])
       const used = node.disk.paths().reduce((sum, path) => sum + node.disk.peek(path).length, 0)

@@ -24,6 +24,7 @@ import { comparePositions, type Position } from '../../src/table/position'
 import { TableCursor } from '../../src/table/table-cursor'
 import { type TableInfo, TableKind, type TableSettings } from '../../src/table/table-info'
 import { TableWriter } from '../../src/table/writer/table-writer'
+import { rewriteInFormat1 } from '../old-formats'
 import { simulate } from '../support'
 
 export const DIRECTORY = '/data/tables'
@@ -80,7 +81,7 @@ export class JobWorld {
   async writeTable(
     kind: TableKind,
     entries: readonly Entry[],
-    settings = SETTINGS,
+    { format = 2, ...settings }: TableSettings & { format?: 1 | 2 } = SETTINGS,
   ): Promise<TableRef> {
     const { disk } = this.node.ports
     await disk.makeDirectory(DIRECTORY)
@@ -97,7 +98,10 @@ export class JobWorld {
       const hash = keyHash(cell, CELL_HEADER_BYTES, CELL_HEADER_BYTES + cellKeyLength(cell, 0))
       writer.add(partition, hash, cell, 0, cell.length)
     }
-    const info = await writer.finish()
+    let info = await writer.finish()
+    if (format === 1) {
+      info = await rewriteInFormat1(disk, tablePath(info.number), info, settings.filterBitsPerKey)
+    }
     await disk.syncDirectory(DIRECTORY)
     return { info, after: undefined }
   }

@@ -5,7 +5,6 @@ import { type CellFields, makeCell } from '../support'
 import { described, entry, JobWorld, mergeModel, SETTINGS, TableKind } from './job-world'
 
 const NOW_MS = 1_000
-const FORMAT_2: TableSettings = { ...SETTINGS, format: 2 }
 
 function cellOf(key: number, fields: Partial<CellFields> = {}) {
   return entry(makeCell({ key: `${key}`, ms: 1, value: 'x'.repeat(100), ...fields }), 0)
@@ -23,7 +22,7 @@ interface Case {
   readonly upper?: number
   readonly cover?: number
   readonly lastCell?: Partial<CellFields>
-  readonly written?: Partial<TableSettings>
+  readonly written?: Partial<TableSettings> & { format?: 1 }
   readonly wanted?: Partial<TableSettings>
   readonly ref?: Partial<TableRef>
 }
@@ -38,7 +37,7 @@ const CASES: readonly Case[] = [
   { name: 'a tombstone of its first key', cover: 305, isKept: false },
   { name: 'a cell that has expired', lastCell: { expiryMs: NOW_MS }, isKept: false },
   { name: 'a cell that expires later', lastCell: { expiryMs: NOW_MS + 1 }, isKept: true },
-  { name: 'format 1', written: { format: undefined }, isKept: false },
+  { name: 'format 1', written: { format: 1 }, isKept: false },
   { name: 'blocks that would shrink', wanted: SAMPLED, isKept: false },
   { name: 'compressed blocks', written: SAMPLED, wanted: SAMPLED, isKept: true },
   { name: 'a small share of an output', wanted: { tableBytes: 100_000 }, isKept: false },
@@ -55,7 +54,7 @@ describe('kept tables', () => {
       const cover = [cellOf(given.cover ?? 999, { ms: 2, tombstone: true })]
       const inputs: TableRef[] = []
       for (const cells of [...bottom, upper]) {
-        const settings = { ...FORMAT_2, ...given.written }
+        const settings = { ...SETTINGS, ...given.written }
         const ref = await world.writeTable(TableKind.data, cells, settings)
         inputs.push({ ...ref, ...(cells === bottom[1] && given.ref) })
       }
@@ -63,7 +62,7 @@ describe('kept tables', () => {
       const job: MergeJob = {
         ...world.writing,
         type: 'merge',
-        settings: { ...FORMAT_2, tableBytes: 1_000, ...given.wanted },
+        settings: { ...SETTINGS, tableBytes: 1_000, ...given.wanted },
         workShare: 1,
         inputs,
         covers,

@@ -1,11 +1,12 @@
-import { FEATURE_LEVEL_MAX } from '@cassiopeia/protocol'
-import { openCellStore, openStore, type StoreOptions } from '../../src'
+import { FEATURE_LEVEL_MAX, FEATURE_LEVEL_MIN } from '@cassiopeia/protocol'
+import { openCellStore, openStore } from '../../src'
+import { Compactor } from '../../src/engine/compact/compactor'
 import { Drops } from '../../src/manifest/drops'
 import { decodeManifest, encodeManifest } from '../../src/manifest/format'
-import { simulate } from '../support'
+import { makeStoreOld } from '../old-formats'
+import { expectSame, Model, makeCell, openClient, partitionOf, simulate } from '../support'
 
 const directory = '/data'
-const VERSION_AT = 16
 const EMPTY = {
   ...{ nextNumber: 2, nextRun: 3, logFirst: 4, partitions: 5 },
   ...{ tables: [], drops: Drops.none, valueFiles: [] },
@@ -28,31 +29,91 @@ describe('manifest: feature level', () => {
     expect(() => decodeManifest(start)).toThrow(text)
   })
 
-  test('store: it rises only by the option, and keeps its level through all changes', async () => {
+  test('openStore: a new store and an old one: have the level of the previous release', async () => {
     const { sim, node } = simulate(1)
-    const version = (path = directory) =>
-      node.disk.peek(`${path}/MANIFEST`).readUInt16BE(VERSION_AT)
-    const use = async (key: string, more: Partial<StoreOptions> = {}) => {
-      const store = await openStore({ directory, ...more }, node.ports)
-      await store.set(key, key)
-      await store.compact()
-      await store.snapshot(`/${key}`)
-      await store.close()
-      return [store.featureLevel, version(), version(`/${key}`)]
-    }
     await sim.run(async () => {
-      expect(await use('new')).toEqual([0, 1, 1])
-      expect(await use('limited', { featureLevelMax: 0 })).toEqual([0, 1, 1])
-      expect(await use('raised', { featureLevelMax: 1 })).toEqual([1, 4, 4])
-      await expect(use('refused', { featureLevelMax: 0 })).rejects.toMatchObject({
-        code: 'CASSIO_CONFIG',
-        message: 'the data in /data has feature level 1, but featureLevelMax is 0',
-      })
-      expect(await use('kept')).toEqual([1, 4, 4])
+      const made = await openStore({ directory }, node.ports)
+      expect(made.featureLevel).toBe(FEATURE_LEVEL_MIN)
+      await made.set('in a table', 'a')
+      await made.compact()
+      await made.set('in the log', 'b')
+      await made.close()
+      await makeStoreOld(node.ports.disk)
+      await node.ports.disk.unlink(`${directory}/watermarks`)
+
       const store = await openStore({ directory }, node.ports)
-      for (const key of ['new', 'limited', 'raised', 'kept'])
-        expect(await store.has(key)).toBe(true)
+      expect(store.featureLevel).toBe(FEATURE_LEVEL_MIN)
+      await store.compact()
+      expect(`${await store.get('in a table')} ${await store.get('in the log')}`).toBe('a b')
       await store.close()
+    })
+  })
+
+  test("a node's store of level 0: changes no table and no manifest until it is raised", async () => {
+    const { sim, node } = simulate(1)
+    const model = new Model()
+    const files = () =>
+      node.disk
+        .paths()
+        .filter((path) => /MANIFEST|\/tables\//.test(path))
+        .map((path) => `${path} ${node.disk.peek(path).toString('base64')}`)
+    await sim.run(async () => {
+      const halted = jest.spyOn(Compactor.prototype, 'wake').mockImplementation(() => {})
+      const old = await openClient(node.ports, { segmentBytes: 1_024 })
+      // Many runs are due to be merged, and the log fills several small memtables.
+      for (let i = 0; i < 300; i += 1) {
+        const cell = makeCell({ key: `key ${i % 150}`, ms: 1 + i, value: 'v'.repeat(100) })
+        await old.write(cell)
+        model.write(cell)
+        if (i < 200 && i % 20 === 19) await old.store.flush()
+      }
+      await old.store.close()
+      halted.mockRestore()
+      await makeStoreOld(node.ports.disk)
+      const before = files()
+
+      const options = { memtableBytes: 4_096, segmentBytes: 1_024 }
+      const alone = await openClient(node.ports, options)
+      await sim.sleep(60_000)
+      await expectSame(alone, model)
+      const { store } = alone
+      const calls = [() => store.flush(), () => store.compact(), () => store.drop([0])]
+      for (const call of [...calls, () => store.snapshot('/copy'), async () => store.ingest(0)]) {
+        await expect(call()).rejects.toThrow('the store has feature level 0')
+      }
+      await store.close()
+      expect(files()).toEqual(before)
+
+      const raised = await openClient(node.ports, options)
+      await raised.store.raiseFeatureLevel(FEATURE_LEVEL_MAX)
+      await sim.sleep(60_000)
+      expect(raised.store.stats().flushes).toBeGreaterThan(0)
+      expect(raised.store.stats().compactions).toBeGreaterThan(0)
+      await expectSame(raised, model)
+      await raised.store.close()
+    })
+  })
+
+  test("a node's store of level 0: the rule for partitions changes: logged cells stay put", async () => {
+    const { sim, node } = simulate(1)
+    const rules = { earlierPartitionOf: partitionOf, partitionOf: () => 0 }
+    const model = new Model()
+    await sim.run(async () => {
+      const old = await openClient(node.ports)
+      for (let i = 0; i < 20; i += 1) {
+        const cell = makeCell({ key: `key ${i}`, ms: 1 + i })
+        await old.write(cell)
+        model.write(cell)
+      }
+      await old.store.close()
+      await makeStoreOld(node.ports.disk)
+      await openClient(node.ports, { ...rules, featureLevel: FEATURE_LEVEL_MAX })
+    })
+    node.powerCut()
+    await sim.run(async () => {
+      const client = await openClient(node.restart(), rules)
+      await expectSame(client, model)
+      await client.store.close()
     })
   })
 
@@ -62,15 +123,15 @@ describe('manifest: feature level', () => {
       const store = await openCellStore({ directory }, node.ports)
       await expect(store.raiseFeatureLevel(FEATURE_LEVEL_MAX + 1)).rejects.toThrow(RangeError)
       node.disk.faults.quotaBytes = 0
-      await expect(store.raiseFeatureLevel(1)).rejects.toMatchObject({ code: 'CASSIO_DISK_FULL' })
-      expect(store.featureLevel).toBe(0)
+      await expect(store.raiseFeatureLevel(9)).rejects.toMatchObject({ code: 'CASSIO_DISK_FULL' })
+      expect(store.featureLevel).toBe(2)
       node.disk.faults.clear()
-      await Promise.all([store.raiseFeatureLevel(1), store.raiseFeatureLevel(0)])
+      await Promise.all([store.raiseFeatureLevel(9), store.raiseFeatureLevel(0)])
     })
     node.powerCut()
     await sim.run(async () => {
       const store = await openCellStore({ directory }, node.restart())
-      expect(store.featureLevel).toBe(1)
+      expect(store.featureLevel).toBe(9)
       await store.close()
     })
   })

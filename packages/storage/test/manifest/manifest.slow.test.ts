@@ -12,6 +12,7 @@ import {
 import { Manifest } from '../../src/manifest/manifest'
 import { writeRecord } from '../../src/record-file'
 import { TableKind } from '../../src/table/table-info'
+import { encodeOldManifest } from '../old-formats'
 import {
   expectSame,
   LOG_DIRECTORY,
@@ -78,14 +79,14 @@ function randomDrops(random: KeyedRandom): Drops {
 describe('manifest format', () => {
   testSeeds('manifest format: any state: decoded as it was encoded', 20, async (seed) => {
     const plain = randomState(new KeyedRandom(seed, 'manifest'))
-    for (const state of [plain, { ...plain, featureLevel: 1 }]) {
-      expect(decodeManifest(encodeManifest(state))).toEqual(state)
-    }
+    expect(decodeManifest(encodeOldManifest(plain))).toEqual(plain)
+    const state = { ...plain, featureLevel: 1 }
+    expect(decodeManifest(encodeManifest(state))).toEqual(state)
   })
 
-  test('manifest format: an empty state: these bytes', () => {
+  test('manifest format: an empty state of version 1: these bytes', () => {
     const state = { nextNumber: 0x0102, nextRun: 3, logFirst: 4, partitions: 5, tables: [] }
-    expect(encodeManifest({ ...state, drops: Drops.none, valueFiles: [] }).toString('hex')).toBe(
+    expect(encodeOldManifest({ ...state, drops: Drops.none, valueFiles: [] }).toString('hex')).toBe(
       '0001' + '000000000102' + '000000000003' + '000000000004' + '00000005' + '00000000',
     )
   })
@@ -105,7 +106,7 @@ describe('manifest format', () => {
       '00000003' + '00000002' + '000000000101',
       '00000007' + '00000001' + '000000000020',
     ]
-    const bytes = encodeManifest({ ...state, drops })
+    const bytes = encodeOldManifest({ ...state, drops })
     expect(bytes.toString('hex')).toBe(
       '0002' +
         '000000000102' +
@@ -126,9 +127,11 @@ describe('manifest format', () => {
     await sim.run(async () => {
       const { disk } = node.ports
       for (const name of ['commit-log', 'tables']) await disk.makeDirectory(`/data/${name}`)
-      await Manifest.open(disk, '/data', 16)
-      await expect(Manifest.open(disk, '/data', 1)).rejects.toMatchObject({ code: 'CASSIO_CONFIG' })
-      expect((await Manifest.open(disk, '/data', 16)).state.partitions).toBe(16)
+      await Manifest.open(disk, '/data', 16, 2)
+      await expect(Manifest.open(disk, '/data', 1, 2)).rejects.toMatchObject({
+        code: 'CASSIO_CONFIG',
+      })
+      expect((await Manifest.open(disk, '/data', 16, 2)).state.partitions).toBe(16)
     })
   })
 
@@ -136,7 +139,7 @@ describe('manifest format', () => {
     const random = new KeyedRandom(5, 'manifest')
     let state = randomState(random)
     while (state.tables.length === 0) state = randomState(random)
-    const bytes = encodeManifest(state)
+    const bytes = encodeOldManifest(state)
     const fault = (broken: Buffer) => {
       try {
         decodeManifest(broken)
@@ -292,13 +295,14 @@ describe('manifest', () => {
       tables: [],
       drops,
       valueFiles: [],
+      featureLevel: 2,
     }
     for (let calls = 1; ; calls += 1) {
       const { sim, node } = simulate(calls)
       const manifest = await sim.run(async () => {
         await node.ports.disk.makeDirectory(LOG_DIRECTORY)
         await node.ports.disk.makeDirectory('/data/tables')
-        return Manifest.open(node.ports.disk, '/data', 1)
+        return Manifest.open(node.ports.disk, '/data', 1, 2)
       })
       const limit = node.disk.ioCalls + calls
       let done = false
@@ -309,10 +313,10 @@ describe('manifest', () => {
       node.kill()
       node.restart()
       // The store may now delete files that only the older state needs.
-      const opened = await sim.run(Manifest.open(node.ports.disk, '/data', 1))
+      const opened = await sim.run(Manifest.open(node.ports.disk, '/data', 1, 2))
       node.powerCut('drop')
       node.restart()
-      const again = await sim.run(Manifest.open(node.ports.disk, '/data', 1))
+      const again = await sim.run(Manifest.open(node.ports.disk, '/data', 1, 2))
       expect(again.state).toEqual(opened.state)
       if (done) return
     }

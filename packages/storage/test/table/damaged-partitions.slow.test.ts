@@ -3,6 +3,7 @@ import { deepTest } from '../../../../test/tiers'
 import { openDamaged, type TableParts, tablesOf } from '../damage-world'
 import { digestsIn, request } from '../digest/digest-support'
 import { MemoryDisk } from '../memory-disk'
+import { makeStoreOld } from '../old-formats'
 import { expectSame, Model, makeCell, PARTITIONS, partitionOf, type TestClient } from '../support'
 
 const ALL = Array.from({ length: PARTITIONS }, (_, partition) => partition)
@@ -23,11 +24,11 @@ function partitionOfCell(cell: Buffer): number {
  * partitions.
  */
 async function makeWorld(
-  featureLevelMax = 0,
+  format = 1,
 ): Promise<{ disk: MemoryDisk; model: Model; tables: TableParts[] }> {
   const disk = new MemoryDisk()
   const model = new Model()
-  const client = await openDamaged(disk, { featureLevelMax })
+  const client = await openDamaged(disk)
   let ms = 1_000
   const write = async (i: number, value: string | undefined) => {
     ms += 1
@@ -44,6 +45,10 @@ async function makeWorld(
   for (let i = 30; i < 70; i += 1) await write(i, undefined)
   await client.store.flush()
   await client.store.close()
+  if (format === 1) {
+    await makeStoreOld(disk)
+    await (await openDamaged(disk)).store.close()
+  }
   const tables = await tablesOf(disk)
   expect(tables).toHaveLength(3)
   return { disk, model, tables }
@@ -114,10 +119,10 @@ async function expectRepaired(
 }
 
 describe('damaged partitions', () => {
-  deepTest.each([0, 2])(
-    'damaged partitions: damage anywhere in a table: is reported, and gone after a drop (level %d)',
-    async (level) => {
-      const world = await makeWorld(level)
+  deepTest.each([1, 2])(
+    'damaged partitions: damage anywhere in a table: is reported, and gone after a drop (format %d)',
+    async (format) => {
+      const world = await makeWorld(format)
       const counts: number[] = []
       for (const { path, parts } of world.tables) {
         expect(parts.length).toBeGreaterThan(5)

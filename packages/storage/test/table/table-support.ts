@@ -17,6 +17,7 @@ import { Find, Table } from '../../src/table/table'
 import { type TableInfo, TableKind, type TableSettings } from '../../src/table/table-info'
 import { TableWriter } from '../../src/table/writer/table-writer'
 import type { WriterMemory } from '../../src/table/writer/writer-memory'
+import { rewriteInFormat1 } from '../old-formats'
 import { copyCell, makeCell } from '../support'
 
 export const DIRECTORY = '/data/tables'
@@ -29,15 +30,18 @@ export const SETTINGS: TableSettings = {
   tableBytes: 64 * 1024 * 1024,
 }
 
+/** `writeTable` writes format 1 unless it is given another. */
+export type WrittenSettings = Partial<TableSettings> & { readonly format?: 2 | undefined }
+
 /** Format 2 with sections of a few blocks. */
-export const IN_PIECES: Partial<TableSettings> = {
+export const IN_PIECES: WrittenSettings = {
   format: 2,
   beginnings: TEXT_KEYS,
   pieceBytes: 96,
 }
 
 /** Either format, with small pieces or usual ones. */
-export function randomFormat(random: KeyedRandom): Partial<TableSettings> {
+export function randomFormat(random: KeyedRandom): WrittenSettings {
   return [{}, IN_PIECES, { ...IN_PIECES, pieceBytes: undefined }][random.below(3)]!
 }
 
@@ -71,7 +75,7 @@ export async function writeTable(
   disk: Disk,
   number: number,
   entries: readonly Entry[],
-  settings: Partial<TableSettings> = {},
+  { format, ...settings }: WrittenSettings = {},
   memory?: WriterMemory,
 ): Promise<TableInfo> {
   await disk.makeDirectory(DIRECTORY)
@@ -92,7 +96,9 @@ export async function writeTable(
   }
   const info = await writer.finish()
   await disk.syncDirectory(DIRECTORY)
-  return info
+  if (format === 2) return info
+  const hashes = entries.map(({ hash }) => hash)
+  return rewriteInFormat1(disk, pathOf(number), info, all.filterBitsPerKey, hashes)
 }
 
 export interface Shape {

@@ -5,7 +5,6 @@ import type { OutputSettings } from '../../jobs/job-output'
 import type { ManifestTable } from '../../manifest/format'
 import type { StoreSettings } from '../../options'
 import { type BlockCompression, plainBytes } from '../../table/table-info'
-import { tableFormatOf } from '../table-format'
 import type { TableSet } from '../versions/table-set'
 
 /** Table numbers reserved for one job. */
@@ -46,9 +45,10 @@ export function outputSettings(
   const share = Math.max(shareOf(refs), shareOfAll)
   const tableBytes =
     settings.tableBytes || Math.min(TABLE_BYTES_MAX, Math.max(TABLE_BYTES_MIN, share))
+  const { blockBytes, filterBitsPerKey, beginnings } = settings
   return {
     directory,
-    settings: { ...tableFormatOf(settings, tables.state), compression, tableBytes },
+    settings: { blockBytes, filterBitsPerKey, beginnings, compression, tableBytes },
     firstNumber: tables.takeNumbers(NUMBERS_PER_JOB),
     createdMs: clock.wallMs(),
   }

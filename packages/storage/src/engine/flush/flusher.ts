@@ -12,6 +12,7 @@ import {
 import type { SegmentSize } from '../../commit-log/writer'
 import { SYNC_FAILED } from '../../file-operations'
 import type { FlushJob, JobResult, LoggedValues } from '../../jobs/job'
+import { isWritable } from '../../manifest/writable-level'
 import type { StoreSettings } from '../../options'
 import { reviveTableInfo } from '../../table/table-info'
 import type { DiskSpaceMonitor } from '../budgets/disk-space'
@@ -19,7 +20,6 @@ import { installFlush, type JobOutcome } from '../compact/install'
 import type { MemtableWithLog } from '../memtable-with-log'
 import type { CellCache } from '../read/cell-cache'
 import { warmCache } from '../read/warm-cache'
-import { tableFormatOf } from '../table-format'
 import type { TableSet } from '../versions/table-set'
 import type { Throttle } from '../write/throttle'
 import type { MemtableRewriter } from './memtable-rewriter'
@@ -101,7 +101,7 @@ export class Flusher {
 
   /** Looks for a memtable to flush. */
   wake(): void {
-    if (this.closed) return
+    if (this.closed || !isWritable(this.parts.tables.state)) return
     this.hurryWhereNeeded()
     if (this.running !== undefined) {
       this.again = true
@@ -259,7 +259,9 @@ export class Flusher {
       hurry: this.hurry,
       directory,
       settings: {
-        ...tableFormatOf(settings, tables.state),
+        blockBytes: settings.blockBytes,
+        filterBitsPerKey: settings.filterBitsPerKey,
+        beginnings: settings.beginnings,
         compression: settings.compression,
         // A memtable's cells always fit into one table.
         tableBytes: Number.MAX_SAFE_INTEGER,

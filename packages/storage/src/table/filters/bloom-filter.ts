@@ -163,15 +163,6 @@ export class KeyFilter {
     return new KeyFilter(bits, probes, payload.subarray(FILTER_HEADER_BYTES))
   }
 
-  /** The parts of the payload: a header, and the filter's bits, which are not copied. */
-  encode(): Buffer[] {
-    const header = Buffer.alloc(FILTER_HEADER_BYTES)
-    header.writeUInt32BE(this.bloom.size, 0)
-    header[4] = this.bloom._nbHashes
-    const { array } = this.bloom._filter
-    return [header, Buffer.from(array.buffer, array.byteOffset, array.byteLength)]
-  }
-
   /** @param hash 0 to 2^52 − 1. */
   add(hash: number): void {
     this.hashing.hash = hash

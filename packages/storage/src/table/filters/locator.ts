@@ -1,4 +1,4 @@
-import { bytesOfWords, wordsOf } from '../../words'
+import { wordsOf } from '../../words'
 
 /**
  * A *locator* finds the keys of a delete table (a table of tombstones), where it replaces the Bloom
@@ -18,7 +18,6 @@ import { bytesOfWords, wordsOf } from '../../words'
  * wrapping around at the end. A loaded payload is used without a copy.
  * @see docs/internals/formats/table.md for how a hash determines the home slot and the tag.
  */
-export const LOCATOR_BLOCKS_MAX = 0xffff
 export const LOCATOR_BLOCK_CELLS_MAX = 0x100
 
 const SLOT_BYTES = 4
@@ -75,32 +74,6 @@ export function locatedBlock(location: number): number {
 
 export function locatedCell(location: number): number {
   return location & CELL_MASK
-}
-
-/**
- * Encodes the payload for a table.
- *
- * @param hashes The hashes of all keys, in their order.
- * @param blockCells The number of keys in each block.
- * @returns undefined when there are more blocks, or more cells in a block, than a slot can name.
- */
-export function encodeLocator(hashes: Float64Array, blockCells: Float64Array): Buffer | undefined {
-  if (blockCells.length > LOCATOR_BLOCKS_MAX) return undefined
-  if (blockCells.some((cells) => cells > LOCATOR_BLOCK_CELLS_MAX)) return undefined
-  const slots = new Uint32Array(slotsFor(hashes.length))
-  const shift = homeShift(slots.length)
-  const mask = slots.length - 1
-  let next = 0
-  for (let block = 0; block < blockCells.length; block += 1) {
-    for (let cell = 0; cell < blockCells[block]!; cell += 1) {
-      const mixed = mixHash(hashes[next]!)
-      let at = mixed >>> shift
-      while (slots[at] !== 0) at = (at + 1) & mask
-      slots[at] = (tagOf(mixed) << TAG_SHIFT) | ((block + 1) << BLOCK_SHIFT) | cell
-      next += 1
-    }
-  }
-  return bytesOfWords(slots)
 }
 
 /** The number of slots for `keys` keys, such that between 3/8 and 3/4 of the slots are used. */

@@ -21,8 +21,6 @@ import type { NumberList } from '../../number-list'
 import { isReference, locationOf } from '../../values/reference'
 import type { ValueFileId } from '../../values/value-file-id'
 import { TimesSeen } from '../cell-times'
-import { KeyFilter } from '../filters/bloom-filter'
-import { encodeLocator } from '../filters/locator'
 import {
   BlockKind,
   Codec,
@@ -38,7 +36,6 @@ import {
   type TableLayout,
 } from '../format'
 import { copyKey, type Position } from '../position'
-import type { TableIndexBuilder } from '../table-index'
 import { type TableInfo, TableKind, type TableSettings } from '../table-info'
 import type { BlockBuilder } from './block-builder'
 import { BlockCompressor } from './block-compressor'
@@ -69,9 +66,8 @@ export interface NewTable extends TableHeader {
 
 /**
  * Writes one table, cell by cell in order. `BlockBuilder` encodes the blocks, and `OutputBuffer`
- * collects them for the disk. In format 2, `SectionWriter` writes pieces of the index and filters
- * between the blocks. In format 1 a `KeyFilter` (in a delete table, a `KeyLocator`) and the index
- * follow at the end.
+ * collects them for the disk. `SectionWriter` writes pieces of the index and filters between the
+ * blocks. The table has format 2.
  *
  * Methods throw the disk's own errors, after which only `abandon` may be called. A failed sync
  * rejects with an error whose `code` is 'ESYNC' and whose `cause` is the disk's error. After that
@@ -82,13 +78,11 @@ export class TableWriter implements FrameOutput {
   /** Offset at which the next frame will begin. */
   offset: number
   private blocks = 0
-  /** Undefined in format 1. */
-  private readonly sections: SectionWriter | undefined
+  private readonly sections: SectionWriter
   /** The times of the current block's cells. */
   private readonly times = new TimesSeen()
   private readonly builder: BlockBuilder
   private readonly compressor: BlockCompressor
-  private readonly index: TableIndexBuilder
   private readonly output: OutputBuffer
   private readonly hashes: NumberList
   private readonly blockCells: NumberList
@@ -120,14 +114,12 @@ export class TableWriter implements FrameOutput {
     this.settings = table.settings
     this.builder = tools.builder
     this.compressor = new BlockCompressor(table.settings.compression)
-    this.index = tools.index
     this.hashes = tools.hashes
     this.blockCells = tools.blockCells
     this.expiries = tools.expiries
     this.output = new OutputBuffer(memory.chunks)
-    const { format = 1 } = table.settings
-    if (format === 2) this.sections = new SectionWriter(this, table.kind, table.settings, tools)
-    const header = encodeHeader(table, format)
+    this.sections = new SectionWriter(this, table.kind, table.settings, tools)
+    const header = encodeHeader(table, 2)
     this.seed = headerSeed(header)
     this.output.push(header)
     this.offset = header.length
@@ -174,16 +166,13 @@ export class TableWriter implements FrameOutput {
     let separatorEnd = keyAt
     if (partition !== this.lastPartition) {
       if (partition < this.lastPartition) this.refuseOrder()
-      if (sections !== undefined) this.noteBounds(sections, cell, keyAt, keyEnd)
+      this.noteBounds(cell, keyAt, keyEnd)
     } else if (this.cells > 0) {
       separatorEnd += this.sharedBytes(cell, keyAt, keyEnd) + 1
     }
     if (!builder.fits(size)) this.cut()
-    if (builder.cells === 0) {
-      if (sections === undefined) this.index.add(this.offset, partition, cell, keyAt, separatorEnd)
-      else sections.beginBlock(partition, cell, keyAt, separatorEnd)
-    }
-    sections?.addKey(partition, cell, keyAt, keyEnd, Math.max(0, separatorEnd - keyAt - 1))
+    if (builder.cells === 0) sections.beginBlock(partition, cell, keyAt, separatorEnd)
+    sections.addKey(partition, cell, keyAt, keyEnd, Math.max(0, separatorEnd - keyAt - 1))
     builder.add(partition, hash, cell, at, size)
     this.note(hash, cell, at)
     this.lastPartition = partition
@@ -241,8 +230,7 @@ export class TableWriter implements FrameOutput {
     const values = [...this.uses]
       .sort(([a], [b]) => a - b)
       .map(([file, bytes]) => ({ file, bytes }))
-    const format = layout.version === 2 && { format: layout.version }
-    const info = { ...facts, ...format, first, last, footerCrc: footerCrc(footer) }
+    const info: TableInfo = { ...facts, format: 2, first, last, footerCrc: footerCrc(footer) }
     return values.length === 0 ? info : { ...info, values }
   }
 
@@ -259,15 +247,15 @@ export class TableWriter implements FrameOutput {
   private begin(partition: number, cell: Buffer, keyAt: number, keyEnd: number): void {
     this.first = { partition, key: copyKey(cell, keyAt, keyEnd) }
     this.lastPartition = partition
-    this.sections?.addBound(cell, keyAt, keyEnd)
+    this.sections.addBound(cell, keyAt, keyEnd)
   }
 
   /** Offers the keys on both sides of a partition change as the table's lowest or highest key. */
-  private noteBounds(sections: SectionWriter, cell: Buffer, keyAt: number, keyEnd: number): void {
+  private noteBounds(cell: Buffer, keyAt: number, keyEnd: number): void {
     const { payload, lastAt } = this.builder
     const lastKeyAt = lastAt + CELL_HEADER_BYTES
-    sections.addBound(payload, lastKeyAt, lastKeyAt + cellKeyLength(payload, lastAt))
-    sections.addBound(cell, keyAt, keyEnd)
+    this.sections.addBound(payload, lastKeyAt, lastKeyAt + cellKeyLength(payload, lastAt))
+    this.sections.addBound(cell, keyAt, keyEnd)
   }
 
   /** How many bytes the key shares with the previous one, which must be lower. */
@@ -337,43 +325,16 @@ export class TableWriter implements FrameOutput {
     this.pushFrame(BlockKind.data, [payload], builder.cells)
     this.blockCells.push(builder.cells)
     this.blocks += 1
-    this.sections?.endBlock(this.times)
+    this.sections.endBlock(this.times)
     this.times.clear()
     builder.clear()
   }
 
   /** Writes all that follows the last block, except the footer. */
   private pushIndex(first: Position, last: Position): TableLayout {
-    const { sections, seed } = this
-    if (sections !== undefined) {
-      const indexAt = sections.finish(first, last)
-      const indexBytes = this.offset - indexAt
-      return { version: 2, seed, filterAt: indexAt, filterBytes: 0, indexAt, indexBytes }
-    }
-    const filterAt = this.offset
-    const filterBytes = this.pushFilter()
-    const indexAt = this.offset
-    const indexBytes = this.pushFrame(BlockKind.index, [this.index.encode(filterAt, first, last)])
-    return { version: 1, seed, filterAt, filterBytes, indexAt, indexBytes }
-  }
-
-  /**
-   * Writes the filter or locator of format 1.
-   * @returns the size of its frame; 0 when the settings want none.
-   */
-  private pushFilter(): number {
-    const { filterBitsPerKey } = this.settings
-    if (filterBitsPerKey === 0) return 0
-    const locator = this.locator()
-    if (locator !== undefined) return this.pushFrame(BlockKind.locator, [locator])
-    const filter = KeyFilter.sized(this.cells, filterBitsPerKey)
-    for (const hash of this.hashes.view()) filter.add(hash)
-    return this.pushFrame(BlockKind.filter, filter.encode())
-  }
-
-  private locator(): Buffer | undefined {
-    if (this.table.kind !== TableKind.tombstones) return undefined
-    return encodeLocator(this.hashes.view(), this.blockCells.view())
+    const indexAt = this.sections.finish(first, last)
+    const indexBytes = this.offset - indexAt
+    return { version: 2, seed: this.seed, filterAt: indexAt, filterBytes: 0, indexAt, indexBytes }
   }
 
   /** Appends a frame and returns its size. Public only for `SectionWriter`. */

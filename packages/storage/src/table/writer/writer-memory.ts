@@ -1,13 +1,11 @@
 import { NumberList } from '../../number-list'
-import { TableIndexBuilder } from '../table-index'
 import { BlockBuilder } from './block-builder'
 import { OutputChunks } from './output-buffer'
 
 /** The reusable parts of a table writer, apart from its output. */
 export interface WriterTools {
   readonly builder: BlockBuilder
-  readonly index: TableIndexBuilder
-  /** The hashes of all keys. */
+  /** The hashes of the current section's keys. */
   readonly hashes: NumberList
   /** The number of keys in each block. */
   readonly blockCells: NumberList
@@ -30,7 +28,6 @@ export class WriterMemory {
     return (
       this.idle.pop() ?? {
         builder: new BlockBuilder(this.blockBytes),
-        index: new TableIndexBuilder(),
         hashes: new NumberList(),
         blockCells: new NumberList(),
         expiries: new NumberList(),
@@ -41,7 +38,6 @@ export class WriterMemory {
   /** Takes the tools back. The caller may not use them afterwards. */
   give(tools: WriterTools): void {
     tools.builder.clear()
-    tools.index.clear()
     tools.hashes.clear()
     tools.blockCells.clear()
     tools.expiries.clear()

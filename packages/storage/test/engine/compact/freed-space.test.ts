@@ -1,5 +1,6 @@
 import type { SimProcess, Simulation } from '@cassiopeia/env'
 import { type KeyValueStore, openStore } from '../../../src'
+import { makeStoreOld } from '../../old-formats'
 import { simulate, type TestOptions } from '../../support'
 
 interface World {
@@ -8,6 +9,8 @@ interface World {
   readonly store: KeyValueStore
   readonly usedBytes: () => number
   readonly fill: (prefix: string, count: number, bytes: number, ttlMs?: number) => Promise<void>
+  /** Closes the store, and opens it again with tables of format 1. */
+  readonly reopenOld: () => Promise<KeyValueStore>
 }
 
 function withStore(options: TestOptions, run: (world: World) => Promise<void>): Promise<void> {
@@ -16,7 +19,15 @@ function withStore(options: TestOptions, run: (world: World) => Promise<void>): 
   const random = sim.random('values')
   return sim.run(async () => {
     const common = { directory: '/data', memtableBytes: 262_144, diskReserveBytes: 0 }
-    const store = await openStore({ ...common, ...options }, node.ports)
+    const open = () => openStore({ ...common, ...options }, node.ports)
+    let store = await open()
+    const reopenOld = async () => {
+      await store.close()
+      await makeStoreOld(node.ports.disk)
+      await node.ports.disk.unlink('/data/watermarks')
+      store = await open()
+      return store
+    }
     // The file of watermarks is written in the background, and its size varies by some bytes.
     const paths = () => disk.paths().filter((path) => !path.startsWith('/data/watermarks'))
     const usedBytes = () => paths().reduce((sum, path) => sum + disk.peek(path).length, 0)
@@ -25,7 +36,7 @@ function withStore(options: TestOptions, run: (world: World) => Promise<void>): 
         await store.set(`${i}${prefix}`, random.bytes(bytes), ttlMs ? { ttlMs } : {})
       }
     }
-    await run({ sim, node, store, usedBytes, fill })
+    await run({ sim, node, store, usedBytes, fill, reopenOld })
     await store.close()
   })
 }
@@ -78,19 +89,23 @@ describe('freed space', () => {
       expect(store.stats().cells).toBe(20)
     }))
 
-  test.each([1, 2])('freed space: a third has expired on a full disk: it goes, level %i', (level) =>
-    withStore({ featureLevelMax: level }, async ({ sim, node, store, usedBytes, fill }) => {
-      await fill('a', 20, 2_000)
-      await fill('b', 10, 2_000, 5_000)
-      await store.compact()
-      node.disk.faults.quotaBytes = usedBytes() + 60_000
-      await expect(fill('c', 1, 100_000)).rejects.toMatchObject({ code: 'CASSIO_DISK_FULL' })
-      await sim.sleep(65_000)
-      const { cells, compactions } = store.stats()
-      expect(cells).toBe(20)
-      await sim.sleep(30_000)
-      expect(store.stats().compactions).toBe(compactions)
-    }),
+  test.each([1, 2])(
+    'freed space: a third has expired on a full disk: it goes, format %i',
+    (format) =>
+      withStore({}, async (world) => {
+        const { sim, node, usedBytes, fill } = world
+        await fill('a', 20, 2_000)
+        await fill('b', 10, 2_000, 5_000)
+        await world.store.compact()
+        const store = format === 1 ? await world.reopenOld() : world.store
+        node.disk.faults.quotaBytes = usedBytes() + 60_000
+        await expect(fill('c', 1, 100_000)).rejects.toMatchObject({ code: 'CASSIO_DISK_FULL' })
+        await sim.sleep(65_000)
+        const { cells, compactions } = store.stats()
+        expect(cells).toBe(20)
+        await sim.sleep(30_000)
+        expect(store.stats().compactions).toBe(compactions)
+      }),
   )
 
   test('freed space: nothing has expired on a full disk: no merge copies what a snapshot holds', () =>

@@ -13,7 +13,6 @@ import {
 } from '../../support'
 
 const OPTIONS = {
-  featureLevelMax: 2,
   memtableBytes: 8_192,
   tableBytes: 4_096,
   blockBytes: 512,

@@ -105,21 +105,17 @@ describe('short ranges: in tables', () => {
     expect(keysOf(readPageNow(store, { ...LAST, upper: middle }))).toEqual([keyOf(1_000)])
   })
 
-  testStore(
-    'a prefix that one of three runs has: one block',
-    { featureLevelMax: 2 },
-    async (world) => {
-      const { store, write } = world
-      for (const run of numbers(3)) {
-        const keys = numbers(300).map((i) => `0/${3 * i + run}/row`)
-        await write(keys.map((key) => makeCell({ key, ms: 1, value: 'v'.repeat(100) })))
-        await store.flush()
-      }
-      const range = { ...ALL, lower: Buffer.from('0/451/a'), upper: Buffer.from('0/451/z') }
-      expect(keysOf(await readPage(store, range))).toEqual(['0/451/row'])
-      expect(store.stats()).toMatchObject({ runs: 3, blockReads: 1 })
-    },
-  )
+  testStore('a prefix that one of three runs has: one block', {}, async (world) => {
+    const { store, write } = world
+    for (const run of numbers(3)) {
+      const keys = numbers(300).map((i) => `0/${3 * i + run}/row`)
+      await write(keys.map((key) => makeCell({ key, ms: 1, value: 'v'.repeat(100) })))
+      await store.flush()
+    }
+    const range = { ...ALL, lower: Buffer.from('0/451/a'), upper: Buffer.from('0/451/z') }
+    expect(keysOf(await readPage(store, range))).toEqual(['0/451/row'])
+    expect(store.stats()).toMatchObject({ runs: 3, blockReads: 1 })
+  })
 
   testStore('a group and a merge while it waits for the disk: not seen', {}, async (world) => {
     const { store, write } = world

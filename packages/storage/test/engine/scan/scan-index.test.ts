@@ -3,6 +3,7 @@ import { cellKey, keyBeginsWith } from '@cassiopeia/protocol'
 import { testSeeds } from '../../../../../test/seed'
 import { NEVER_PROVEN } from '../../../src/delete-log/tombstone-proof'
 import { Visit } from '../../../src/store'
+import { makeStoreOld } from '../../old-formats'
 import {
   copyCell,
   describeCells,
@@ -27,13 +28,14 @@ describe('outlines', () => {
       const model = new Model()
       await sim.run(async () => {
         for (let round = 0; round < 4; round += 1) {
+          if (round === 1) await makeStoreOld(node.ports.disk)
           const client = await openClient(node.ports, {
             memoryBytesMax: 1024 * 1024,
             blockBytes: 512,
             tableBytes: 48 * 1024,
             proof: NEVER_PROVEN,
             readInPlace: random.chance(0.5),
-            featureLevelMax: round === 0 ? 0 : 2,
+            featureLevel: 2,
             beginnings: round === 1 ? undefined : randomRules(random),
           })
           const cells = Array.from({ length: 400 }, (_, i) =>

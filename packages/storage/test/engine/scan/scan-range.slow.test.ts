@@ -4,6 +4,7 @@ import { testSeeds } from '../../../../../test/seed'
 import { NEVER_PROVEN } from '../../../src/delete-log/tombstone-proof'
 import { Visit } from '../../../src/store'
 import { Table } from '../../../src/table/table'
+import { makeStoreOld } from '../../old-formats'
 import {
   copyCell,
   describeCells,
@@ -121,15 +122,17 @@ describe('store: scanRange', () => {
     })
   })
 
-  test('store: scanRange: absent keys, again and again: tables are not searched any more', async () => {
+  test('store: scanRange: absent keys, again and again: tables of format 1 are skipped', async () => {
     const { sim, node } = simulate(1)
     const look = jest.spyOn(Table.prototype, 'cachedBlock')
     await sim.run(async () => {
-      const client = await openClient(node.ports, { readInPlace: true })
-      const { store } = client
+      const client = await openClient(node.ports)
       const add = (key: string) => client.write(makeCell({ key, ms: 1 }))
       for (let i = 0; i < 200; i += 1) await add(`${i % 2 === 0 ? 'cart' : 'user'}:${i}:x`)
-      await store.flush()
+      await client.store.flush()
+      await client.store.close()
+      await makeStoreOld(node.ports.disk)
+      const { store } = await openClient(node.ports, { readInPlace: true })
       const partitions = Array.from({ length: PARTITIONS }, (_, partition) => partition)
       const scan = async (lower: string, upper: string) => {
         const found: string[] = []

@@ -3,6 +3,7 @@ import { keyHash } from '@cassiopeia/protocol'
 import { testSeeds } from '../../../../../test/seed'
 import { KeyFilter, pieceFilter } from '../../../src/table/filters/bloom-filter'
 import { emptyBloom } from '../../../src/table/filters/filter-pieces'
+import { encodeFilter } from '../../old-formats'
 
 function hashOf(text: string): number {
   const bytes = Buffer.from(text)
@@ -18,7 +19,7 @@ describe('filter', () => {
   ])('filter: %d keys at %d bits: none is missed, others pass at most %d', (keys, bits, most) => {
     const filter = KeyFilter.sized(keys, bits)
     for (let i = 0; i < keys; i += 1) filter.add(hashOf(`user:${i}`))
-    const loaded = KeyFilter.decode(Buffer.concat(filter.encode()))!
+    const loaded = KeyFilter.decode(encodeFilter(filter))!
     let missed = 0
     for (let i = 0; i < keys; i += 1) if (!loaded.has(hashOf(`user:${i}`))) missed += 1
     expect(missed).toBe(0)
@@ -31,7 +32,7 @@ describe('filter', () => {
   test('filter: its bits: the same in every version', () => {
     const filter = KeyFilter.sized(4, 10)
     for (const key of ['a', 'b', 'c', 'd']) filter.add(hashOf(key))
-    expect(Buffer.concat(filter.encode()).toString('hex')).toBe('0000004006000000c81209932089ac88')
+    expect(encodeFilter(filter).toString('hex')).toBe('0000004006000000c81209932089ac88')
   })
 
   test('filter: the bits of a key: those of the formulas in docs/internals/formats/table.md', () => {
@@ -40,7 +41,7 @@ describe('filter', () => {
       const hash = hashOf(`key ${i}`)
       const filter = KeyFilter.sized(100, 10)
       filter.add(hash)
-      const payload = Buffer.concat(filter.encode())
+      const payload = encodeFilter(filter)
       const bits = BigInt(payload.readUInt32BE(0))
       const low = BigInt(hash) % word
       const high = BigInt(hash) / word
@@ -60,7 +61,7 @@ describe('filter', () => {
   })
 
   test('filter: malformed payloads: refused', () => {
-    const payload = Buffer.concat(KeyFilter.sized(4, 10).encode())
+    const payload = encodeFilter(KeyFilter.sized(4, 10))
     expect(KeyFilter.decode(payload)).toBeDefined()
     for (const bad of [Buffer.alloc(0), payload.subarray(0, -1), Buffer.alloc(16)]) {
       expect(KeyFilter.decode(bad)).toBeUndefined()

@@ -2,14 +2,13 @@ import { KeyedRandom } from '@cassiopeia/env'
 import { keyHash } from '@cassiopeia/protocol'
 import { testSeeds } from '../../../../../test/seed'
 import {
-  encodeLocator,
   KeyLocator,
   LOCATOR_BLOCK_CELLS_MAX,
-  LOCATOR_BLOCKS_MAX,
   locatedBlock,
   locatedCell,
   NO_LOCATION,
 } from '../../../src/table/filters/locator'
+import { encodeLocator, LOCATOR_BLOCKS_MAX } from '../../old-formats'
 
 const TAGS = 256
 
