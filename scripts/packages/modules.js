@@ -4,6 +4,7 @@ const { join } = require('node:path')
 const { isBuiltin } = require('node:module')
 const { brotliCompressSync, constants } = require('node:zlib')
 const { build } = require('esbuild')
+const { fast1a32, fast1a52 } = require('fnv-plus')
 const { bundleAwsChain } = require('../aws-chain')
 const { commitDefine } = require('../commit')
 const { buildConsole, CONSOLE } = require('../console')
@@ -33,6 +34,18 @@ const SETTINGS = {
 }
 
 /**
+ * Leaves out the functions of `fnv-plus` that hash no keys. They are nearly all of its code, and
+ * esbuild cannot drop them. Only the server needs another one, for the vectors of nodes.
+ */
+const ONLY_KEY_HASHES = {
+  name: 'only-key-hashes',
+  setup({ onLoad }) {
+    const contents = `module.exports = { fast1a32: ${fast1a32}, fast1a52: ${fast1a52} }`
+    onLoad({ filter: /node_modules.fnv-plus.index\.js$/ }, () => ({ contents }))
+  },
+}
+
+/**
  * Writes `code.js`, and the modules that load it. It is one function that gets `require` as an
  * argument, so that one copy serves Node and bundlers.
  *
@@ -58,7 +71,7 @@ async function bundleModules(name, directory, { threads }) {
     entryPoints: [source(name)],
     outfile: join(directory, 'code.js'),
     write: false,
-    plugins: [builtIn],
+    plugins: name === 'server' ? [builtIn] : [builtIn, ONLY_KEY_HASHES],
     // V8 keeps the text in memory. Names stay, for stack traces.
     minifyWhitespace: true,
     minifySyntax: true,
@@ -121,7 +134,7 @@ async function bundleThread(entry) {
     entryPoints: [source('env', 'node/threads/worker-thread')],
     write: false,
     minifyWhitespace: true,
-    plugins: [builtInModules(insideThread(entry))],
+    plugins: [builtInModules(insideThread(entry)), ONLY_KEY_HASHES],
   })
   return { text: result.outputFiles[0].text, inputs: inputsOf(result) }
 }
