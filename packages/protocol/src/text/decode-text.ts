@@ -1,5 +1,5 @@
 /**
- * Turns files and request bodies into text, with `@exodus/bytes`. A byte-order mark selects UTF-8
+ * Turns files and pipes into text, with `@exodus/bytes`. A byte-order mark selects UTF-8
  * or UTF-16, and is dropped. Bytes that are invalid in the encoding are refused, never replaced.
  */
 import { type CassioError, invalid } from '../common/errors'

@@ -291,7 +291,9 @@ describe('http: keys', () => {
   })
 
   test.each<[string, Buffer, Record<string, string>, number, string]>([
+    ['in UTF-16', Buffer.from('\ufeff{"do":"get","key":"a"}', 'utf16le'), {}, 400, 'UTF-8'],
     ['in Latin-1', Buffer.from('{"do":"set","key":"\xe9","value":1}', 'latin1'), {}, 400, 'UTF-8'],
+    ['in UTF-16', Buffer.from('\ufeff{"do":"get","key":"a"}', 'utf16le'), {}, 400, 'UTF-8'],
     ['in Latin-1', Buffer.from('{"do":"get","key":"é"}', 'latin1'), {}, 400, 'UTF-8'],
     ['of many lines', Buffer.alloc(10_001, '\n'), {}, 400, '10000 lines'],
     ['packed', Buffer.from([31, 139]), { 'Content-Encoding': 'gzip' }, 415, 'gzip'],

@@ -1,13 +1,20 @@
-import { decodeText, invalid, isObject } from '@cassiopeia/protocol'
+import { invalid, isObject } from '@cassiopeia/protocol'
 
 export type Fields = Readonly<Record<string, unknown>>
 
+/** It drops a byte-order mark. `decodeText` makes a decoder each time, too slowly for requests. */
+const UTF8 = new TextDecoder('utf-8', { fatal: true })
+
 /**
- * Decodes a body that holds JSON, SQL or CQL. A literal in a statement may have zero bytes.
+ * Decodes a body that holds JSON, SQL or CQL. It must be UTF-8, as RFC 8259 demands of JSON.
  * @throws CassioError CASSIO_INVALID.
  */
 export function bodyText(body: Buffer): string {
-  return decodeText(body, { what: 'the body', mayHaveZeros: true })
+  try {
+    return UTF8.decode(body)
+  } catch {
+    throw invalid('the body is not UTF-8 text', 'Save it as UTF-8.')
+  }
 }
 
 /**

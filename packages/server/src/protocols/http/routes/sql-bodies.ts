@@ -35,6 +35,8 @@ export function parseSchema(body: Buffer): string {
 
 function parseBody(body: Buffer): unknown {
   const text = bodyText(body)
+  // SQLite ends a text at a zero byte, so it could take this one for an empty schema.
+  if (text.slice(0, 2).includes('\0')) throw invalid('the body is UTF-16', 'Save it as UTF-8.')
   if (!/^\s*["[{]/.test(text)) return text
   try {
     return readJson(text)
