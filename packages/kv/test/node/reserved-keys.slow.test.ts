@@ -16,6 +16,7 @@ import { Visit } from '@cassiopeia/storage'
 import { heed } from '../../../../test/advice/heed'
 import { insideOf } from '../../../../test/inside'
 import { takeCut } from '../../../backup/src'
+import { openLeftovers } from '../../../server/src/layers/leftovers-layer'
 import { renamedKey } from '../../../server/src/services/stored/rename-leftover'
 import { PartitionCells, unstampedCell } from '../replication/coordinator/partition-cells'
 import { storeOf } from '../replication/streaming/contents'
@@ -201,3 +202,35 @@ test('reserved keys: a keyspace exists already: they alone are reported and rena
     await cluster.run(client.disconnect())
   })
 })
+
+test('reserved keys: one looks like an element, and its node restarts first: it is renamed', () =>
+  withCluster({ nodes: 1, seed: 1, node: NODE }, async (cluster) => {
+    const candidates = Array.from({ length: 20 << BITS }, (_, number) =>
+      colocatedKey(tokenOfPartition(7, BITS), Buffer.from(`old${number}`)),
+    )
+    const key = candidates.find((each) => partitionOf(hashOf(each), BITS) === 7)!
+    const { store, stamper, ports } = cluster.node(0).coordinator.shared
+    const cell = unstampedCell(key, 'value')
+    await cluster.advance(2_000)
+    expect(stamper.stamp(cell, CELL_STAMP_AT, ports.clock.wallMs())).toBe(true)
+    store.write(cell, 0, 7, hashOf(key), { onWritten: () => {}, onWriteFailed: () => {} }, 0)
+    await cluster.run(store.flush())
+    // The start before the migration, which saw the store at level 0.
+    const old = {
+      featureLevel: 0,
+      stats: () => store.stats(),
+      scanRange: store.scanRange.bind(store),
+    }
+    const settings = { partitionBits: BITS, dataDirectory: '/data' }
+    await cluster.run(
+      openLeftovers({ store: old, ports: cluster.machine(0).ports, settings } as never),
+    )
+
+    await cluster.run(cluster.restart(0))
+    await cluster.advance(25_000)
+    const client = await connectClient(cluster)
+    expect(await cluster.run(collect(client.keys({ keyEncoding: 'buffer' })))).toEqual([
+      renamedKey(key),
+    ])
+    expect(problemsOf(cluster, 0)).toEqual([])
+  }))

@@ -1,25 +1,24 @@
 import type { LayerHost, Layers } from '@cassiopeia/kv'
 import { redisLayer } from '@cassiopeia/redis'
 import { CatalogueLoader, cqlLayer, tablesLayer } from '@cassiopeia/tables'
-import { findBeforeMigration, type Leftover } from '../services/stored/find-leftovers'
 import { bucketLayer } from './bucket-layer'
 import { collectionsLayer } from './collections-layer'
 import { cutsLayer } from './cuts-layer'
 import { filesLayer } from './files-layer'
 import { httpLayer } from './http-layer'
 import { leasesLayer } from './leases-layer'
-import { leftoversLayer } from './leftovers-layer'
+import { type LeftoversAtStart, leftoversLayer, openLeftovers } from './leftovers-layer'
 import { sqlLayer } from './sql-layer'
 
 /** Returns the layers for one node. */
 export function allLayers(): Layers {
   let catalogue: CatalogueLoader
-  let leftovers: readonly Leftover[]
+  let leftovers: LeftoversAtStart
   return {
-    async open({ store, local, ports, settings }) {
-      catalogue = new CatalogueLoader(store, local, ports)
+    async open(data) {
+      catalogue = new CatalogueLoader(data.store, data.local, data.ports)
       await catalogue.open()
-      leftovers = await findBeforeMigration(store, settings.partitionBits, ports.clock.wallMs())
+      leftovers = await openLeftovers(data)
     },
     connect: (host) => connectLayers(host, catalogue, leftovers),
   }
@@ -28,7 +27,7 @@ export function allLayers(): Layers {
 export function connectLayers(
   host: LayerHost,
   catalogue: CatalogueLoader,
-  leftovers: readonly Leftover[],
+  leftovers: LeftoversAtStart,
 ) {
   const tables = tablesLayer(host, catalogue)
   const redis = redisLayer(host)

@@ -1,11 +1,27 @@
-import { everySecond, type Layer, type LayerHost } from '@cassiopeia/kv'
-import type { Leftover } from '../services/stored/find-leftovers'
+import { everySecond, type Layer, type LayerHost, type Layers } from '@cassiopeia/kv'
+import { findBeforeMigration, type Leftover } from '../services/stored/find-leftovers'
 import { LeftoverWatch } from '../services/stored/leftover-watch'
+import { Lookalikes } from '../services/stored/lookalikes'
+
+export interface LeftoversAtStart {
+  readonly found: readonly Leftover[]
+  readonly lookalikes: Lookalikes
+}
+
+/** Call it before the node listens. */
+export async function openLeftovers({
+  store,
+  ports,
+  settings,
+}: Parameters<Layers['open']>[0]): Promise<LeftoversAtStart> {
+  const found = await findBeforeMigration(store, settings.partitionBits, ports.clock.wallMs())
+  return { found, lookalikes: await Lookalikes.open(ports.disk, settings.dataDirectory, found) }
+}
 
 /** Finds keys that an earlier release has written under prefixes that are now reserved. */
 export function leftoversLayer(
   host: LayerHost,
-  foundAtStart: readonly Leftover[],
+  { found, lookalikes }: LeftoversAtStart,
 ): Layer<LeftoverWatch> {
   const { node, store, local, calls, repair, membership, time } = host
   const leftovers = new LeftoverWatch(
@@ -17,9 +33,10 @@ export function leftoversLayer(
       keyService: node.keyService,
       view: () => membership.view,
       reserved: local.reserved!,
+      lookalikes,
       wallMs: () => node.wallMs(),
     },
-    foundAtStart,
+    found,
     time.nowMs,
   )
   return {

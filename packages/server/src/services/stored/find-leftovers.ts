@@ -52,7 +52,8 @@ export async function findLeftovers(
   const found: Leftover[] = []
   const unfinished: { readonly partition: number; readonly from: Buffer }[] = []
   const visit = (cell: Buffer, at: number, partition: number): Visit => {
-    if (found.length === LEFTOVERS_MAX) return Visit.stop
+    const isFull = found.length >= LEFTOVERS_MAX
+    if (isFull && mayHaveElements) return Visit.stop
     const key = cellKey(cell, at)
     const looksLikeElement = !isLeftover(cell, at, partition, partitionBits)
     if (looksLikeElement && !isColocatedKey(key)) return Visit.next
@@ -61,7 +62,9 @@ export async function findLeftovers(
       return Visit.nextPartition
     }
     const isLive = !isDead(cell, at, wallMs)
-    if (isLive) found.push({ key: Buffer.from(key), partition, looksLikeElement })
+    // No later search would find one that looks like an element, so the limit spares those.
+    const isKept = isLive && (looksLikeElement || !isFull)
+    if (isKept) found.push({ key: Buffer.from(key), partition, looksLikeElement })
     return Visit.next
   }
   const scan = (partitions: readonly number[], prefix: Buffer, from = prefix) => {

@@ -1,6 +1,7 @@
 import { type ClusterView, type Finding, keyText, type ReservedKeys } from '@cassiopeia/kv'
 import { CassioError } from '@cassiopeia/protocol'
 import { findLeftovers, LEFTOVERS_MAX, type Leftover } from './find-leftovers'
+import type { Lookalikes } from './lookalikes'
 import type { RenameParts } from './rename-leftover'
 
 /** The delay of the first search (see `LeftoverWatch`), so that it does not slow the start. */
@@ -12,6 +13,7 @@ const REASON_LENGTH_MAX = 400
 
 export interface LeftoverWatchParts extends RenameParts {
   readonly reserved: ReservedKeys
+  readonly lookalikes: Lookalikes
   readonly settings: {
     readonly advertise: string
     readonly partitionBits: number
@@ -33,8 +35,6 @@ export interface LeftoverWatchParts extends RenameParts {
  */
 export class LeftoverWatch {
   private found: readonly Leftover[]
-  /** The leftovers that look like elements, and are not renamed yet. No search finds them again. */
-  private readonly lookalikes: Set<Leftover>
   /** `reserved.arrivals` when the last complete search began; -1 before the first search. */
   private searchedArrivals = -1
   private nextAtMs: number
@@ -48,9 +48,8 @@ export class LeftoverWatch {
     foundAtStart: readonly Leftover[],
     nowMs: number,
   ) {
-    this.found = foundAtStart
-    this.lookalikes = new Set(foundAtStart.filter((each) => each.looksLikeElement))
-    const isUrgent = parts.settings.renameReservedKeys || foundAtStart.length > 0
+    this.found = foundAtStart.length > 0 ? foundAtStart : parts.lookalikes.all
+    const isUrgent = parts.settings.renameReservedKeys || this.found.length > 0
     this.nextAtMs = nowMs + (isUrgent ? 0 : FIRST_AFTER_MS)
   }
 
@@ -88,7 +87,8 @@ export class LeftoverWatch {
     this.isWorking = true
     try {
       await this.search()
-      const due = this.parts.settings.renameReservedKeys ? this.found : [...this.lookalikes]
+      const { settings, lookalikes } = this.parts
+      const due = settings.renameReservedKeys ? this.found : lookalikes.all
       if (due.length > 0) {
         await this.rename(due)
         await this.search()
@@ -102,26 +102,30 @@ export class LeftoverWatch {
   }
 
   private async search(): Promise<void> {
-    const { store, reserved, settings, wallMs } = this.parts
+    const { store, reserved, lookalikes, settings, wallMs } = this.parts
     const { arrivals } = reserved
     const found = await findLeftovers(store, settings.partitionBits, wallMs())
-    this.found = [...this.lookalikes, ...found]
+    this.found = [...lookalikes.all, ...found]
     this.searchedArrivals = arrivals
   }
 
   private async rename(leftovers: readonly Leftover[]): Promise<void> {
     const { parts } = this
     const { renameLeftover } = require('./rename-leftover') as typeof import('./rename-leftover')
+    const renamed = new Set<Leftover>()
     let failure: string | undefined
     for (const leftover of leftovers) {
       try {
         await renameLeftover(parts, parts.view()!, leftover, parts.wallMs())
-        this.lookalikes.delete(leftover)
+        renamed.add(leftover)
       } catch (error) {
         if (!(error instanceof CassioError)) throw error
         failure ??= `${keyText(leftover.key)}: ${error.message.slice(0, REASON_LENGTH_MAX)}`
       }
     }
     this.failure = failure
+    await parts.lookalikes.forget(renamed).catch((error: Error) => {
+      this.failure = `them: ${error.message.slice(0, REASON_LENGTH_MAX)}`
+    })
   }
 }
