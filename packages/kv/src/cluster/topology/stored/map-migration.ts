@@ -13,8 +13,8 @@
  *
  * Unlike `LevelCore`, the migration does not wait for all members. That is safe because no node of
  * an earlier release is connected to one of this release: such a node is cut off, as by a network
- * partition, until it is upgraded. A node that is upgraded alone finds no leader, keeps its level,
- * and can go back.
+ * partition, until it is upgraded. A machine that is upgraded alone keeps its level, and can go
+ * back: it finds no leader, or it is the only voter and waits for a second machine.
  */
 import {
   CassioError,
@@ -27,7 +27,6 @@ import {
 } from '@cassiopeia/protocol'
 import type { Authority } from '../authority'
 import type { ClusterView } from '../cluster-view'
-import { votersOf } from '../voters'
 
 interface MigratedMembership {
   readonly storedView: ClusterView | undefined
@@ -43,9 +42,11 @@ interface Recovery {
 export class MapMigration {
   private isProposing = false
 
+  /** @param isForced The node has `--recover`, so the other machines may be lost for good. */
   constructor(
     private readonly membership: MigratedMembership,
     private readonly recovery: Recovery,
+    private readonly isForced: boolean,
   ) {}
 
   /** Call it regularly while the node has no map to serve by. */
@@ -56,7 +57,9 @@ export class MapMigration {
     this.recovery.tick(view)
     if (!authority.isLeader || this.isProposing) return
     if (authority.isBehind) this.recovery.catchUp(view)
-    else if (needsMigration(authority.map)) void this.propose(authority)
+    else if (needsMigration(authority.map) && (this.isForced || !isAlone(view))) {
+      void this.propose(authority)
+    }
   }
 
   private async propose(authority: Authority): Promise<void> {
@@ -75,19 +78,24 @@ export class MapMigration {
   }
 }
 
-/** The error for all requests until the map is migrated. It names the voters that are missing. */
+/** Whether the cluster has other machines, and none of them answers. */
+function isAlone(view: ClusterView): boolean {
+  const others = view.everyone.filter((seat) => !view.isOnOwnMachine(seat))
+  return others.length > 0 && !others.some((seat) => view.isLive(seat))
+}
+
+/** The error for all requests until the map is migrated. It names the members that are missing. */
 export function notMigrated(view: ClusterView): CassioError {
-  const away = votersOf(view.map)
-    .map((id) => view.seatOf(id))
-    .filter((seat) => seat >= 0 && !view.isLive(seat))
+  const away = view.everyone
+    .filter((seat) => !view.isLive(seat))
     .map((seat) => view.addressOf(seat))
   const awaited = away.length > 0 ? `; waiting for ${away.join(', ')}` : ''
   return new CassioError(
     'CASSIO_UNAVAILABLE',
-    `the data is of an earlier release, and is migrated once most voters run this version${awaited}`,
+    `the data is of an earlier release, and is migrated once most nodes run this version${awaited}`,
     {
       advice:
-        'Start all nodes with this version. If most voters are lost, start one with --recover.',
+        'Start all nodes with this version. If most are lost for good, start one with --recover.',
     },
   )
 }
