@@ -119,7 +119,7 @@ const FOLDERS: Readonly<Record<string, readonly string[]>> = {
       'files',
       'bucket',
       'leases',
-      'compat',
+      'stored',
       'cuts',
       'sql/thread',
       'sql',

@@ -19,6 +19,7 @@ import {
   parseRowKey,
   recordKeysOf,
   stampAsRecent,
+  WriteSplitter,
   writeContent,
 } from '@cassiopeia/cql'
 import { Simulation } from '@cassiopeia/env'
@@ -122,6 +123,8 @@ function encodedAgain(cell: Buffer): Buffer {
   return value
 }
 
+afterEach(() => jest.restoreAllMocks())
+
 describe('formats: CQL tables, version 1', () => {
   test('formats: the fixture: has each kind of cell, flushed and in the commit log', async () => {
     await withFixture(async ({ node }) => {
@@ -195,6 +198,8 @@ describe('formats: CQL tables, version 1', () => {
   })
 
   test('formats: the same statements: store the same bytes', async () => {
+    // The fixture's release stored each write as one cell, as this one does with large writes.
+    jest.spyOn(WriteSplitter.prototype, 'split').mockImplementation((writes) => writes)
     await withFixture(async ({ node, cql }) => {
       const live = (await cellsOf(node)).filter((cell) => !isTombstone(cell, 0))
       expect(live.filter((cell) => !encodedAgain(cell).equals(cellValue(cell, 0)))).toEqual([])

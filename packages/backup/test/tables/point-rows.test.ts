@@ -14,7 +14,7 @@ import {
   type Table,
   tombstoneOfKey,
 } from '@cassiopeia/cql'
-import { cellBytes, cellKey, writeCell } from '@cassiopeia/protocol'
+import { cellBytes, cellKey, cellValue, writeCell } from '@cassiopeia/protocol'
 import { MemoryCells } from '../../src'
 import { readRows } from '../../src/tables/point-rows'
 
@@ -137,13 +137,18 @@ test.each([
 })
 
 test.each([
-  [299_000, ['1: x -']],
-  [300_000, []],
-])("point rows: a batch's record of %i ms in another keyspace", async (ageMs, rows) => {
-  const cells = [set('9', 'a', 'far', ageMs, FAR), set('1', 'a', 'x', ageMs)]
-  const record = stamped(
-    batchRecordCell(batchRecordKey(FAR.keyspaceId, Buffer.alloc(16, 7)), cells),
-    ageMs,
-  )
-  expect(await rowsOf(await restored([record]))).toEqual(rows)
-})
+  [1, 299_000, ['1: x -']],
+  [1, 300_000, []],
+  [2, 300_000, ['1: x -']],
+])(
+  "point rows: a batch's record of version %i and %i ms, elsewhere",
+  async (version, ageMs, rows) => {
+    const cells = [set('9', 'a', 'far', ageMs, FAR), set('1', 'a', 'x', ageMs)]
+    const record = stamped(
+      batchRecordCell(batchRecordKey(FAR.keyspaceId, Buffer.alloc(16, 7)), cells),
+      ageMs,
+    )
+    cellValue(record, 0)[0] = version
+    expect(await rowsOf(await restored([record]))).toEqual(rows)
+  },
+)
