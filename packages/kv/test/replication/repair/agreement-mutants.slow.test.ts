@@ -1,4 +1,4 @@
-import { cellWithoutValue, type RepairBegin, WriteMode } from '@cassiopeia/protocol'
+import { CassioError, cellWithoutValue, type RepairBegin, WriteMode } from '@cassiopeia/protocol'
 import type { DigestPageRequest } from '@cassiopeia/storage'
 import { DigestBuilder } from '../../../../storage/src/digest/digest-builder'
 import { PageBuilder } from '../../../../storage/src/digest/page-builder'
@@ -24,6 +24,7 @@ const KINDS: Readonly<Record<string, readonly Kind[]>> = {
 
 /** The search for a bug in these methods begins at a seed that has found it, and wraps around. */
 const FIRST_SEEDS: Readonly<Record<string, number>> = {
+  askAll: 37,
   encode: 12,
   prepare: 5,
   sync: 20,
@@ -47,10 +48,10 @@ function ignoring(ignored: WriteMode) {
 /** Bugs in the agreement, each of which lets something come back or get lost. */
 const MUTANTS: readonly (readonly [string, object, string, (original: never) => unknown])[] = [
   [
-    'what was copied is proven without comparing it again',
+    'differing leaves are proven without copying their cells',
     PagedComparison.prototype,
-    'onDiffered',
-    () => () => undefined,
+    'mend',
+    () => () => Promise.resolve(),
   ],
   [
     'keys with a cell above the cutoff are left out, and not listed',
@@ -119,8 +120,18 @@ const MUTANTS: readonly (readonly [string, object, string, (original: never) => 
   [
     'a replica that does not answer is passed over',
     RepairContext.prototype,
-    'block',
-    () => () => undefined,
+    'askAll',
+    (askAll: RepairContext['askAll']) =>
+      function (this: RepairContext, ...[works, ask]: Parameters<RepairContext['askAll']>) {
+        return askAll.call(this, works, (participant, mine) =>
+          ask(participant, mine).catch((error) => {
+            if (participant === this.own || !(error instanceof CassioError)) throw error
+            for (const work of mine) {
+              Object.assign(work, { others: work.others.filter((each) => each !== participant) })
+            }
+          }),
+        )
+      },
   ],
 ]
 
