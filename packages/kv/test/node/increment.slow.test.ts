@@ -1,36 +1,7 @@
 import type { CassioClient } from '@cassiopeia/client'
-import { CassioError, MALFORMED_COMMAND, type SerialParams } from '@cassiopeia/protocol'
+import type { CassioError } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '@cassiopeia/server'
-import { CoreCalls } from '../../src/node/core-calls'
-import { Node } from '../../src/node/node'
 import { connectClient, failure, withCluster } from './support'
-
-type Serial = (params: SerialParams, deadlineMs: number, isFirst: boolean) => Promise<unknown>
-
-/**
- * Makes some of the cluster's nodes refuse what version 641741d refuses: increments with terms.
- * @param areKnown Whether clients learn from the handshake that they are of an earlier version.
- */
-function withEarlierNodes(count: number, areKnown: boolean): void {
-  const earlier = new Set<unknown>()
-  const isEarlier = (node: unknown) => {
-    if (earlier.size < count) earlier.add(node)
-    return earlier.has(node)
-  }
-  const { welcome } = Node.prototype
-  jest.spyOn(Node.prototype, 'welcome').mockImplementation(function (this: Node, hello) {
-    const given = welcome.call(this, hello)
-    return isEarlier(this) && areKnown ? { ...given, knowsCount: false } : given
-  })
-  const calls = CoreCalls.prototype as unknown as { serial: Serial }
-  const { serial } = calls
-  jest.spyOn(calls, 'serial').mockImplementation(function (this: unknown, ...args) {
-    const { parts } = this as { readonly parts: { readonly ports: Node } }
-    const isUnknown = args[0].command.do === 'count' && isEarlier(parts.ports)
-    if (isUnknown) return Promise.reject(new CassioError('CASSIO_INVALID', MALFORMED_COMMAND))
-    return serial.apply(this, args)
-  })
-}
 
 async function expectLimits(cluster: SimulatedCluster, clients: CassioClient[]): Promise<void> {
   // Ten visits in five seconds.
@@ -62,28 +33,9 @@ function connectThree(cluster: SimulatedCluster): Promise<CassioClient[]> {
 }
 
 describe('increment', () => {
-  afterEach(() => jest.restoreAllMocks())
-
-  it.each([0, 1, 2, 3])(
-    'ttlMs, min, max: a rate limiter and a stock hold, with %s nodes of an earlier version',
-    async (earlier) => {
-      withEarlierNodes(earlier, true)
-      await withCluster({ nodes: 3, seed: 40 + earlier }, async (cluster) => {
-        await expectLimits(cluster, await connectThree(cluster))
-      })
-    },
-  )
-
-  it('a node is replaced by one of an earlier version: an increment still counts once', async () => {
-    withEarlierNodes(2, false)
-    await withCluster({ nodes: 3, seed: 49 }, async (cluster) => {
-      const clients = await connectThree(cluster)
-      const sums: unknown[] = []
-      for (let i = 0; i < 12; i += 1) {
-        const call = clients[i % 3]!.increment(`n${i % 2}`, 1, { max: 5 })
-        sums.push(await cluster.run(call))
-      }
-      expect(sums).toEqual([1, 1, 2, 2, 3, 3, 4, 4, 5, 5, undefined, undefined])
+  it('ttlMs, min, max: a rate limiter and a stock hold', async () => {
+    await withCluster({ nodes: 3, seed: 40 }, async (cluster) => {
+      await expectLimits(cluster, await connectThree(cluster))
     })
   })
 

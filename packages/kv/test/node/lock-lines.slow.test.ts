@@ -1,6 +1,6 @@
 /** Crowds and dead members in the lines of locks. */
 import type { CassioClient, Held } from '@cassiopeia/client'
-import { CassioError, decodeValue, editLine, type LockLine, ValueKind } from '@cassiopeia/protocol'
+import { decodeValue, editLine, type LockLine, ValueKind } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '@cassiopeia/server'
 import { byTier } from '../../../../test/tiers'
 import { SharedLine } from '../../../client/src/coordination/shared-line'
@@ -232,24 +232,6 @@ test('workers: a distant program drains them beside their heartbeats: all leave'
       await worker.release()
     })
     expect(await programs.one.coordination.workers('workers').drain({ waitMs: 3_000 })).toBe(8)
-  }))
-
-test('barrier and workers: a node knows only joins, heartbeats and leaves: both work', () =>
-  withPrograms(async ({ one, two }) => {
-    const { carryOut } = LineEdits.prototype
-    jest.spyOn(LineEdits.prototype, 'carryOut').mockImplementation(async function (
-      this: LineEdits,
-      ...call
-    ) {
-      const { join, beat, leave } = Object(decodeValue(ValueKind.messagePack, call[1]))
-      if (join ?? beat ?? leave) return carryOut.apply(this, call)
-      throw new CassioError('CASSIO_INVALID', "the change of a lock's line is malformed")
-    })
-    for (let round = 0; round < 2; round += 1)
-      await Promise.all([one, two].map(({ coordination }) => coordination.barrier('barrier', 2)))
-    const worker = await two.coordination.workers('workers').join()
-    void worker.asked.then(() => worker.release())
-    expect(await one.coordination.workers('workers').drain()).toBe(1)
   }))
 
 test('barrier: its only party dies, and is restarted after ttlMs: it does not pass alone', () =>

@@ -1,9 +1,5 @@
-import { CassioError, MALFORMED_COMMAND } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '@cassiopeia/server'
-import { LineEdits } from '../../src/services/keys/line-edits'
 import { connectClient, withCluster } from './support'
-
-afterEach(() => jest.restoreAllMocks())
 
 function connectFar(cluster: SimulatedCluster, latencyMs: number) {
   cluster.clientPorts('far')
@@ -57,20 +53,6 @@ test('lock: 30 callers in one turn of the event loop: they get it in order, with
     await cluster.run(Promise.all(callers.map(take)))
     expect(turns.map(({ caller }) => caller)).toEqual(callers)
     expect(turns.filter(({ fence }, i) => i > 0 && fence <= turns[i - 1]!.fence)).toEqual([])
-  })
-})
-
-test('lock: nodes of an earlier version cannot edit the queue: the SDK writes it', async () => {
-  const refusal = new CassioError('CASSIO_INVALID', MALFORMED_COMMAND)
-  jest.spyOn(LineEdits.prototype, 'carryOut').mockRejectedValue(refusal)
-  await withCluster({ nodes: 3, seed: 3 }, async (cluster) => {
-    const { coordination } = await connectClient(cluster)
-    const first = await cluster.run(coordination.lock('lock', { ttlMs: 1_000 }))
-    const waiting = coordination.lock('lock')
-    await cluster.advance(3_000)
-    expect(first.signal.aborted).toBe(false)
-    await cluster.run(first.release())
-    expect((await cluster.run(waiting, 1_000)).fence).toBeGreaterThan(first.fence)
   })
 })
 

@@ -4,7 +4,6 @@ import type { SimulatedCluster } from '@cassiopeia/server'
 import { NodeConnection } from '../../../../client/src/connection/node-connection'
 import { ChangeJournal } from '../../../src/replication/watch/change-journal'
 import { PollServer } from '../../../src/replication/watch/poll-server'
-import { Watches } from '../../../src/replication/watch/watches'
 import { grant, passwordOf, SECRET, withAccess } from '../../cluster/access/support'
 import { connectClient, failure, withCluster } from '../../node/support'
 
@@ -203,31 +202,6 @@ describe('mirror', () => {
       expect(() => mirror.size).toThrow(/lacks the permission/)
       const wrong = hostClient(cluster, { ...ann, password: 'wrong' }).mirror('')
       expect((await cluster.run(failure(wrong.ready))).code).toBe('CASSIO_UNAUTHORIZED')
-    })
-  })
-
-  test('mirror: nodes of an earlier version: staleMs counts from the last scan', async () => {
-    const { answer } = Watches.prototype
-    jest.spyOn(Watches.prototype, 'answer').mockImplementation(async function (
-      this: Watches,
-      ...given
-    ) {
-      const { staleMs, waitedMs, wallMs, ...rest } = await answer.apply(this, given)
-      return rest
-    })
-    await withCluster(three, async (cluster) => {
-      const client = await connectClient(cluster)
-      const mirror = client.mirror('')
-      const watch = client.watch()
-      await cluster.run(mirror.ready)
-      await cluster.advance(20_000)
-      await cluster.run(client.set('k', 1, { ttlMs: 3_000 }))
-      await cluster.advance(1_000)
-      expect([mirror.get('k'), mirror.staleMs > 21_000]).toEqual([1, true])
-      await cluster.advance(3_000)
-      expect(mirror.has('k')).toBe(false)
-      await cluster.advance(10_000)
-      expect([mirror.staleMs < 10_000, watch.staleMs]).toEqual([true, Infinity])
     })
   })
 

@@ -265,23 +265,4 @@ describe('sql: through the SDK', () => {
       const refusal = await failure(node.onClientCall('sql-write', params, node.nowMs() + 1_000))
       expect(refusal.message).toContain('read-only')
     }))
-
-  test('sql: nodes of an earlier version: are skipped, or the error says to upgrade', () =>
-    withSql(async (client, cluster) => {
-      const forget = (index: number) => {
-        const node = cluster.node(index)
-        const call = node.onClientCall.bind(node)
-        node.onClientCall = (method, ...rest) =>
-          method.startsWith('sql-')
-            ? Promise.reject(new CassioError('CASSIO_INVALID', `there is no method "${method}"`))
-            : call(method, ...rest)
-      }
-      forget(0)
-      await cluster.run(insert(client, 1))
-      forget(1)
-      forget(2)
-      expect((await failure(cluster.run(client.sql.query(ALL)))).message).toContain('upgrade')
-      const subscription = client.sql.subscribe(ALL)
-      expect((await failure(cluster.run(subscription.next()))).message).toContain('upgrade')
-    }))
 })

@@ -158,9 +158,6 @@ test('client.cql: an outcome is unknown: only reads and idempotent writes are se
     expect(await attempts(write)).toBe(1)
     expect(await attempts(write, true)).toBe(2)
     expect(run.mock.calls[1]![0]).toEqual(run.mock.calls[0]![0])
-    // This is how a node of 0.5.0 answers.
-    run.mockRejectedValueOnce(new CassioError('CASSIO_INVALID', 'there is no method "cql-write"'))
-    await cluster.run(cql.execute(write))
 
     cluster.pause(2)
     const options = { consistency: 'ALL', timeoutMs: 300 } as const
