@@ -142,8 +142,9 @@ export class CassioClient extends KeyValueClient {
    * `connect` share one attempt. After a failure the next call of any kind connects again.
    * @throws CassioError CASSIO_CONNECTION, with a cause for each contact point, when none was
    *   reached within `connectTimeoutMs`; CASSIO_UNAVAILABLE when the cluster has not formed by
-   *   then; CASSIO_UNAUTHORIZED at once when every contact point refuses the secret; CASSIO_CLOSED
-   *   after `disconnect`.
+   *   then; CASSIO_UNAUTHORIZED at once when every contact point refuses the secret; CASSIO_PROTOCOL
+   *   at once when the nodes are older than 0.7.0, or below feature level 9; CASSIO_CLOSED after
+   *   `disconnect`.
    */
   connect(): Promise<void> {
     return this.core.session.connect()

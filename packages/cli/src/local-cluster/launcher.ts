@@ -27,6 +27,8 @@ export interface LaunchOptions {
   /** Called once all processes are started, before the cluster has formed. */
   readonly onStarted: (processes: readonly NodeProcess[]) => void
   readonly onProgress: (line: string) => void
+  /** Asks a node that is late for the reason. Undefined if the node gives none. */
+  readonly askWhyLate?: (port: number) => Promise<CassioError | undefined>
 }
 
 export interface Launched {
@@ -85,7 +87,7 @@ class DeadNode extends Error {
 async function untilFormed(
   plan: ClusterPlan,
   processes: readonly NodeProcess[],
-  { hasFormed, startTimeoutMs, signal, onProgress }: LaunchOptions,
+  { hasFormed, startTimeoutMs, signal, onProgress, askWhyLate }: LaunchOptions,
 ): Promise<Launched> {
   const formed = new Map<NodeProcess, Formed>()
   const dead = new Map<NodeProcess, DeadNode>()
@@ -115,7 +117,7 @@ async function untilFormed(
   const late = processes.filter((each) => !formed.has(each) && !dead.has(each))
   if (formed.size === 0 || (late.length > 0 && !hasFormed)) {
     const [first] = dead.values()
-    throw first ?? joinTimeoutError(plan, late, startTimeoutMs)
+    throw first ?? joinTimeoutError(plan, late, startTimeoutMs, await askWhyLate?.(late[0]!.port))
   }
   return {
     processes: processes.filter((each) => !dead.has(each)),
@@ -142,12 +144,15 @@ function joinTimeoutError(
   plan: ClusterPlan,
   late: readonly NodeProcess[],
   timeoutMs: number,
+  reason?: CassioError,
 ): CassioError {
   const addresses = late.map((each) => each.address).join(', ')
   const logs = late.map((each) => nodeLogPath(plan.directory, each.port)).join(', ')
+  const why = reason === undefined ? '' : ` (${reason.message})`
   return new CassioError(
     'CASSIO_UNAVAILABLE',
-    `after ${formatDuration(timeoutMs)} ${addresses} had not joined the cluster; see ${logs}`,
+    `after ${formatDuration(timeoutMs)} ${addresses} had not joined the cluster${why}; see ${logs}`,
+    reason && { advice: reason.advice },
   )
 }
 

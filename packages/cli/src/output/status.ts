@@ -46,6 +46,10 @@ export function renderStatus(status: NodeStatus, verbose: boolean, style: Style)
 }
 
 function renderCluster(status: NodeStatus, style: Style): string {
+  if (status.migration !== undefined) {
+    const { message, advice } = status.migration
+    return `${style.yellow(`${status.address} serves nothing yet: ${message}`)}\n  ${advice}`
+  }
   if (status.clusterId === '') {
     const missing = status.missing.length === 0 ? 'the others to agree' : status.missing.join(', ')
     return style.yellow(`not formed yet; ${status.address} waits for ${missing}`)

@@ -221,6 +221,14 @@ describe('render status', () => {
     expect(text).toMatch(/reads +10\nwrites +20/)
   })
 
+  test('data that is not migrated yet: says so, with the advice', () => {
+    const migration = { message: 'the data is old', advice: 'Start all nodes.' }
+    const status = nodeStatus({ clusterId: '', members: [], migration })
+    expect(renderStatus(status, false, plainStyle)).toBe(
+      '127.0.0.1:9000 serves nothing yet: the data is old\n  Start all nodes.',
+    )
+  })
+
   test('not formed: lists the missing nodes', () => {
     const status = nodeStatus({ clusterId: '', missing: ['127.0.0.1:9002'], members: [] })
     expect(renderStatus(status, false, plainStyle)).toBe(

@@ -222,5 +222,6 @@ export function isStillForming(error: unknown): boolean {
 
 function notFormed(error: CassioError, timeoutMs: number): CassioError {
   const message = `the cluster did not answer within ${formatDuration(timeoutMs)}: ${error.message}`
-  return new CassioError(error.code, message, { causes: error.causes }, { cause: error })
+  const { code, causes, advice } = error
+  return new CassioError(code, message, { causes, advice }, { cause: error })
 }

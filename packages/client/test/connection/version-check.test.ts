@@ -69,3 +69,17 @@ test('client: the feature level is about to rise: connect waits, and sends no wr
   raiseLevel(world)
   await world.run(Promise.all([connecting, written]))
 })
+
+test("client: the nodes' data is not migrated yet: connect waits, and keeps their advice", async () => {
+  const world = await World.make()
+  const advice = 'Start all nodes with this version.'
+  for (const node of world.all) {
+    node.script = (request) => {
+      request.fault(new CassioError('CASSIO_UNAVAILABLE', 'the data is old', { advice }))
+      return true
+    }
+  }
+  const error = await world.failure(world.client({ connectTimeoutMs: 3_000 }).connect())
+  expect(error).toMatchObject({ code: 'CASSIO_UNAVAILABLE', advice })
+  expect(error.message).toMatch(/within 3s: .*the data is old/)
+})

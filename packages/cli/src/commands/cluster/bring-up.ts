@@ -91,6 +91,7 @@ export async function bringUp(
       onStarted: (processes) =>
         writeState(flags.data, { ...stateOf(plan, earlier, processes), ...settings }),
       onProgress: (line) => say(io, line),
+      askWhyLate: (port) => askWhyLate(plan, port, io),
     })
     for (const failure of launched.failures) say(io, failure)
     const startedPorts = launched.processes.map((each) => each.port)
@@ -107,6 +108,24 @@ export async function bringUp(
   } catch (error) {
     restoreState(flags.data, earlier)
     throw error
+  }
+}
+
+/** Returns the error with which a running node refuses clients, such as for unmigrated data. */
+async function askWhyLate(
+  plan: ClusterPlan,
+  port: number,
+  io: Io,
+): Promise<CassioError | undefined> {
+  const { client, connected } = openClient(connectSettings({ ...plan, ports: [port] }, io))
+  try {
+    await connected
+    return undefined
+  } catch (error) {
+    const { cause } = error as Error
+    return cause instanceof CassioError && cause.code === 'CASSIO_UNAVAILABLE' ? cause : undefined
+  } finally {
+    await client.disconnect()
   }
 }
 

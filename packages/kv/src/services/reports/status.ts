@@ -60,6 +60,7 @@ export function nodeStatus(sources: StatusSources): NodeStatus {
     ...(map?.scheme && { scheme: map.scheme }),
     partitionBits: settings.partitionBits,
     missing: membership.missing(),
+    ...migrationOf(membership),
     members,
     ...(members.some(({ lane }) => lane !== undefined) && {
       machines: loadMachineStatuses().machineStatuses(members),
@@ -77,6 +78,12 @@ export function nodeStatus(sources: StatusSources): NodeStatus {
     ...backupStatus(map?.backups, sources.wallMs),
     ...(tls === undefined ? {} : { tls }),
   }
+}
+
+function migrationOf(membership: Membership): Pick<NodeStatus, 'migration'> {
+  if (membership.view === membership.storedView) return {}
+  const { message, advice } = membership.notFormed()
+  return { migration: { message, advice } }
 }
 
 /** Only the leader of the voters reports them. */
