@@ -6,7 +6,7 @@ const NO_BYTES: Uint8Array = Buffer.alloc(0)
 /**
  * Presents a range of bytes to `fnv-plus` as a string with one character for each byte. The library
  * takes only strings, and reads only their `length` and `charCodeAt`. Making a real string for each
- * key would more than double the cost of a hash.
+ * key would more than double the cost of hashing a short one.
  */
 class ByteString {
   bytes = NO_BYTES
