@@ -68,7 +68,7 @@ export class ChunkDecoder {
     try {
       text = this.decoder.decode(bytes, { stream: !isLast })
     } catch (error) {
-      if (!(error instanceof TypeError)) throw error
+      if ((error as Error).name !== 'TypeError') throw error
       throw this.notText(`is not ${loadLibrary().labelToName(this.decoder.encoding)} text`)
     }
     // UTF-16 without a mark can be valid UTF-8, with a zero byte beside each Latin letter.
