@@ -21,6 +21,20 @@ Operator.test('lanes: more replicas than machines', { nodes: 0, isNew: true }, a
   await operator.fill()
 })
 
+Operator.test('lanes: fewer machines than replicas are left', {}, async (operator) => {
+  operator.empty(1)
+  operator.empty(2)
+  await operator.startWith(0, '--recover')
+  await operator.status('no-quorum', 'were removed')
+  await operator.startWith(0, '--cores 2')
+  await operator.log(0, '--cores needs')
+  operator.heed('Restart it once the cluster has that.')
+  for (const _ of [1, 2]) await operator.startNew()
+  await operator.type(`cassio members --add ${addressOf(3)} ${addressOf(4)} --accept-loss --wait`)
+  await operator.start(0)
+  await untilLanes(operator, 0)
+})
+
 Operator.test('lanes: too little memory, then more cores', { nodes: 1 }, async (operator) => {
   await operator.startWith(0, '--cores 4 --total-memory-bytes 1GiB')
   await operator.log(0)
