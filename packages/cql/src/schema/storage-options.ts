@@ -125,14 +125,14 @@ export function completeCompaction(stored: OptionMap): OptionMap {
 }
 
 /** The names of compression options that Cassandra accepted before 5.0, with the present ones. */
-const FORMER_NAMES: OptionMap = [
+const CASSANDRA_4_NAMES: OptionMap = [
   ['sstable_compression', 'class'],
   ['chunk_length_kb', 'chunk_length_in_kb'],
 ]
 
 function withPresentNames(written: Map<string, string>): Map<string, string> {
   const options = new Map(written)
-  for (const [former, present] of FORMER_NAMES) {
+  for (const [former, present] of CASSANDRA_4_NAMES) {
     if (!options.delete(former)) continue
     if (options.has(present)) {
       throw configError(`The compression options '${former}' and '${present}' exclude each other`)
