@@ -1,5 +1,5 @@
 import { CqlError, CqlErrorCode, CqlLevel, type CqlSession, Work } from '@cassiopeia/cql'
-import { CassioError } from '@cassiopeia/protocol'
+import { CassioError, CELL_STAMP_AT, stampMs } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '@cassiopeia/server'
 import { testSeeds } from '../../../../test/seed'
 import { byTier, deepTest } from '../../../../test/tiers'
@@ -8,6 +8,7 @@ import { RemoteWrites } from '../../../kv/src/replication/coordinator/remote-wri
 import { ConditionRules } from '../../src/conditions/condition-rules'
 import { HeaderStore } from '../../src/conditions/header-store'
 import type { ConditionParts } from '../../src/conditions/parts'
+import { RowStore } from '../../src/rows/row-store'
 import { codeNameOf, type TableOptions, type TableWorld, withTables } from './cluster'
 import { writeExpiringHeaders } from './expiring-batches'
 
@@ -300,20 +301,22 @@ deepTest('conditions: cutoffs refuse the cells of an old header: it awaits a pro
       const timeout = new CassioError('CASSIO_TIMEOUT', 'lost')
       const write = jest.spyOn(HeaderStore.prototype, 'write').mockRejectedValueOnce(timeout)
       expect(codeNameOf(await world.failure(STEP, stepOf(k, 0)))).toBe('writeTimeout')
-      const [{ partition }] = write.mock.calls[0]!
+      const [{ partition }, cells] = write.mock.calls[0]!
       const leader = partsOf(write.mock.contexts[0] as HeaderStore)
       write.mockRestore()
       // This is less than the lag of repair, so no proof covers the listed cells yet.
       await cluster.advance(500)
       // A comparison has raised the cutoffs, and has then broken off.
       const old = new CassioError('CASSIO_STAMP_OLD', 'refused')
-      const refusal = jest.spyOn(leader.rows, 'writeStamped').mockRejectedValue(old)
-      const outcome = await cluster.run(valuesIn(world.session, k)).catch(codeNameOf)
-      expect(outcome).toBe('unavailable')
-      const provenMs = leader.local.cutoffs.provenOf(partition)
-      for (let i = 0; i < 60 && leader.local.cutoffs.provenOf(partition) === provenMs; i += 1) {
-        await cluster.advance(1_000)
+      const refusal = jest.spyOn(RowStore.prototype, 'writeStamped').mockRejectedValue(old)
+      const listedMs = Math.max(...cells.map((cell) => stampMs(cell, CELL_STAMP_AT)))
+      // Each refused read asks for a comparison. The first one may come too early for these cells.
+      for (let i = 0; i < 12 && leader.local.cutoffs.provenOf(partition) < listedMs; i += 1) {
+        const outcome = await cluster.run(valuesIn(world.session, k)).catch(codeNameOf)
+        expect(outcome).toBe('unavailable')
+        await cluster.advance(5_000)
       }
+      expect(refusal).toHaveBeenCalled()
       refusal.mockRestore()
       expect(await cluster.run(valuesIn(world.session, k))).toEqual([])
       // A driver's timestamp that the cutoffs would refuse is not used.
