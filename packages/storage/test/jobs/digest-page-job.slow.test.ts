@@ -8,7 +8,16 @@ import { BlockReader } from '../../src/table/block'
 import { OpenedBlock, openTableFile, readIndex } from '../../src/table/table-file'
 import { digestsIn, leavesOver, request } from '../digest/digest-support'
 import { makeCell } from '../support'
-import { DIRECTORY, type Entry, entry, JobWorld, newestOf, TableKind, tablePath } from './job-world'
+import {
+  DIRECTORY,
+  type Entry,
+  entry,
+  JobWorld,
+  newestOf,
+  SETTINGS,
+  TableKind,
+  tablePath,
+} from './job-world'
 
 const CUTOFF_MS = 1_000
 
@@ -164,7 +173,8 @@ describe('digest job', () => {
         const other = await world.writeTable(TableKind.data, others)
         const asked = range(0, 30)
         const right = expected([cells, others], asked)
-        const table = await world.writeTable(TableKind.data, cells)
+        // `blocksOf` reads the index of format 1.
+        const table = await world.writeTable(TableKind.data, cells, { ...SETTINGS, format: 1 })
         const blocks = await blocksOf(world, table)
         expect(blocks.length).toBeGreaterThan(10)
         // Checks that one partition really ends at the end of a block.
