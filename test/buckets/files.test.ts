@@ -6,10 +6,8 @@ import { buffer } from 'node:stream/consumers'
 import { openBucket } from '@cassiopeia/bucket'
 import { nodePortsWithHttp } from '@cassiopeia/env'
 import { all } from '../../packages/bucket/test/model'
-import { unpackReleased } from '../formats/released'
 import { Cluster, cassio, ROOT } from '../integration/processes'
-import { CLIENT_DEADLINES, Cleanup, until } from '../integration/world'
-import { deepOnly } from '../tiers'
+import { Cleanup, until } from '../integration/world'
 import { startSeaweed, testWithSeaweed } from './seaweed'
 
 const ADDRESS = 's3://acme/files'
@@ -42,7 +40,7 @@ test('files: a node without --files: loads no code for buckets, even for a missi
 })
 
 testWithSeaweed(
-  'files in a real bucket: released SDKs, HTTP and commands read them; then they move back',
+  'files in a real bucket: the SDK, HTTP and commands read them; then they move back',
   async () => {
     const { variables } = await startSeaweed(cleanup)
     Object.assign(process.env, variables)
@@ -69,18 +67,9 @@ testWithSeaweed(
     const sizes = (await all(bucket.list(''))).map((object) => object.bytes).sort((a, b) => b - a)
     expect(sizes).toEqual([OBJECT_BYTES, 2 * CHUNK_BYTES + 1])
 
-    for (const release of ['641741d', ...deepOnly('f8d857f6')] as const) {
-      const { sdk } = await unpackReleased(await cleanup.directory(), release)
-      const earlier = new sdk.CassioClient({
-        contactPoints: cluster.addresses,
-        ...CLIENT_DEADLINES,
-      })
-      cleanup.add(() => earlier.disconnect())
-      await earlier.connect()
-      // This rewrites the file's record without the fields that the release does not know.
-      await earlier.files.delete(key)
-      expect(hashOf(await buffer((await earlier.files.get(key))!.content))).toBe(key)
-    }
+    // This rewrites the file's record.
+    await client.files.delete(key)
+    expect(hashOf(await buffer((await client.files.get(key))!.content))).toBe(key)
     const [start, end] = [OBJECT_BYTES - 10, OBJECT_BYTES + 10]
     const headers = { Range: `bytes=${start}-${end - 1}` }
     const answer = await fetch(`http://${cluster.addresses[0]}/v1/files/${key}`, { headers })

@@ -112,7 +112,7 @@ describe('conformance: traces', () => {
       })
       await new Promise<void>((resolve) => server.listen(0, LOCAL_HOST, resolve))
       cleanup.add(() => server.close().closeAllConnections())
-      const released = await unpackReleased(await cleanup.directory(), 'f8d857f6')
+      const released = await unpackReleased(await cleanup.directory())
       const cluster = await Cluster.plan(cleanup, { flags: FLAGS })
       const [earlier, traced, plain] = cluster.nodes
       const coverages = [await cleanup.directory(), await cleanup.directory()] as const

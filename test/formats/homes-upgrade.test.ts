@@ -1,6 +1,7 @@
 /** Up to 0.7.0, a cluster that was founded without `--home` had one home: its first datacenter. */
 import { CASSIO, Cluster, cassio } from '../integration/processes'
 import { Cleanup, NODE_DEADLINE_FLAGS, until } from '../integration/world'
+import { deepTest } from '../tiers'
 import { unpackReleased } from './released'
 
 const cleanup = new Cleanup()
@@ -8,7 +9,7 @@ afterEach(() => cleanup.run())
 
 /** Plans one node in east and one in west. `start` runs them with these programs. */
 async function twoSites() {
-  const { program: released } = await unpackReleased(await cleanup.directory(), '64f81c06')
+  const { program: released } = await unpackReleased(await cleanup.directory())
   const flags = [...NODE_DEADLINE_FLAGS, '--replicas', 'east=1,west=1']
   const cluster = await Cluster.plan(cleanup, { nodes: 2, rf: 1, flags })
   const start = (at: number, program: string, ...more: string[]) => {
@@ -27,25 +28,28 @@ async function twoSites() {
   return { cluster, released, start, type, homes }
 }
 
-test('homes: an older cluster restarts with its flags: it keeps them until they are changed', async () => {
-  const { cluster, released, start, type, homes } = await twoSites()
-  for (const at of [0, 1]) start(at, released)
-  await cluster.untilWhole()
-  await type('keyspace shop --create')
-  await type('set order 7 --keyspace shop')
-  for (const at of [1, 0]) {
-    await cluster.nodes[at]!.stop()
-    start(at, CASSIO)
+deepTest(
+  'homes: an older cluster restarts with its flags: it keeps them until they are changed',
+  async () => {
+    const { cluster, released, start, type, homes } = await twoSites()
+    for (const at of [0, 1]) start(at, released)
     await cluster.untilWhole()
-  }
-  expect(await homes()).toEqual(['east', 'east'])
+    await type('keyspace shop --create')
+    await type('set order 7 --keyspace shop')
+    for (const at of [1, 0]) {
+      await cluster.nodes[at]!.stop()
+      start(at, CASSIO)
+      await cluster.untilWhole()
+    }
+    expect(await homes()).toEqual(['east', 'east'])
 
-  // The changelog gives these commands.
-  await type('members --home east west --yes')
-  await type('keyspace shop --home east,west --wait')
-  expect(await homes()).toEqual(['east,west', 'east,west'])
-  expect(await type('get order --keyspace shop')).toContain('7')
-})
+    // The changelog gives these commands.
+    await type('members --home east west --yes')
+    await type('keyspace shop --home east,west --wait')
+    expect(await homes()).toEqual(['east,west', 'east,west'])
+    expect(await type('get order --keyspace shop')).toContain('7')
+  },
+)
 
 test('homes: an older and a newer founder: they found no cluster until the homes are named', async () => {
   const { cluster, released, start, homes } = await twoSites()

@@ -3,12 +3,10 @@
  * Makes `test/formats/released/COMMIT`: the `cassio` command and the SDK of a release, from git and
  * npm. The console, Lua, SQLite and AWS's library are left out. Needs a clone that has the commit:
  *
- *   node test/formats/make-released.js 641741d
+ *   node test/formats/make-released.js a77e67a4
  */
 const { execFileSync } = require('node:child_process')
 const {
-  copyFileSync,
-  existsSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
@@ -57,19 +55,12 @@ function bundle(tree) {
     "export * from '@cassiopeia/client'\nexport { runProcess } from '@cassiopeia/cli'\n",
   )
   const packages = readdirSync(join(tree, 'packages'))
-  const luaScript = join(tree, 'scripts', 'lua-binary.js')
-  const {
-    define = {},
-    external = [],
-    luaInputs = [],
-  } = existsSync(luaScript) ? require(luaScript) : {}
+  const { define, external, luaInputs } = require(join(tree, 'scripts', 'lua-binary.js'))
   const { outputFiles, metafile } = buildSync({
     absWorkingDir: tree,
     entryPoints: {
       cassio: both,
-      'worker-thread': ['node/threads/worker-thread', 'node/worker-thread']
-        .map((file) => source('env', file))
-        .find(existsSync),
+      'worker-thread': source('env', 'node/threads/worker-thread'),
       'worker-entry': source('storage', 'worker-entry'),
     },
     outdir: 'bundle',
@@ -85,17 +76,15 @@ function bundle(tree) {
     metafile: true,
     write: false,
   })
-  // It looks for packages beside itself, and the first release has none.
-  const script = join(tree, 'scripts', 'licenses.js')
-  if (!existsSync(script)) copyFileSync(join(ROOT, 'scripts', 'licenses.js'), script)
+  const { licensesOf } = require(join(tree, 'scripts', 'licenses.js'))
   const files = Object.fromEntries(
     outputFiles.map(({ path, text }) => [relative(tree, path), text]),
   )
-  // From 0.2.0 on, `cassio node` begins with a bundle of its own.
+  // `cassio node` begins with a bundle of its own.
   files['bundle/node.js'] = "module.exports = require('./cassio.js')\n"
   return {
     files,
-    licenses: require(script).licensesOf([...Object.keys(metafile.inputs), ...luaInputs]),
+    licenses: licensesOf([...Object.keys(metafile.inputs), ...luaInputs]),
   }
 }
 

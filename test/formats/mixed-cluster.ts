@@ -1,21 +1,8 @@
 import { CassioError } from '@cassiopeia/client'
-import {
-  type CqlConnection,
-  type CqlConnectionOptions,
-  CqlLevel,
-  loadClient,
-} from '@cassiopeia/cql'
-import { nodePorts } from '@cassiopeia/env'
-import { parseAddress } from '@cassiopeia/protocol'
 import { Cluster, type ClusterPlan, type NodeProcess, type Secret } from '../integration/processes'
 import type { Caller } from '../integration/workload'
-import {
-  CLIENT_DEADLINES,
-  type Cleanup,
-  DEADLINE_MS,
-  NODE_DEADLINE_FLAGS,
-} from '../integration/world'
-import { type Release, type Released, unpackReleased } from './released'
+import { CLIENT_DEADLINES, type Cleanup, NODE_DEADLINE_FLAGS } from '../integration/world'
+import { type Released, unpackReleased } from './released'
 
 /** Real clusters in which some nodes run the released version and others the present build. */
 
@@ -31,10 +18,10 @@ export interface MixedCluster {
 export async function startMixedCluster(
   cleanup: Cleanup,
   releasedNodes: number,
-  { release, ...plan }: ClusterPlan & { readonly release?: Release } = {},
+  plan: ClusterPlan = {},
   secret?: Secret,
 ): Promise<MixedCluster> {
-  const released = await unpackReleased(await cleanup.directory(), release)
+  const released = await unpackReleased(await cleanup.directory())
   const flags = [...NODE_DEADLINE_FLAGS, ...(plan.flags ?? [])]
   const cluster = await Cluster.plan(cleanup, { ...plan, flags }, secret)
   for (const node of cluster.nodes.slice(0, releasedNodes)) node.program = released.program
@@ -83,17 +70,4 @@ export async function releasedCaller(mixed: MixedCluster, cleanup: Cleanup): Pro
     set: (key, value) => client.set(key, value).catch(told),
     del: (key) => client.del(key).catch(told),
   }
-}
-
-/** Opens a CQL connection to a node. Its statements have the level ALL. */
-export async function connectCql(
-  { address }: NodeProcess,
-  cleanup: Cleanup,
-  login: CqlConnectionOptions = {},
-): Promise<CqlConnection> {
-  const deadlines = { timeoutMs: DEADLINE_MS, connectTimeoutMs: DEADLINE_MS }
-  const options = { ...deadlines, level: CqlLevel.ALL, ...login }
-  const cql = await loadClient().CqlConnection.open(nodePorts(), parseAddress(address), options)
-  cleanup.add(() => cql.close())
-  return cql
 }

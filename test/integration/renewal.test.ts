@@ -1,9 +1,8 @@
 /** @jest-sandbox */
 import { mkdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { CassioClient, inspectToken } from '@cassiopeia/client'
+import { CassioClient } from '@cassiopeia/client'
 import { createAuthority, createClientCertificate, secretAuthorities } from '@cassiopeia/env'
-import { unpackReleased } from '../formats/released'
 import { byTier } from '../tiers'
 import { cassio, Program } from './hosts'
 import { CASSIO } from './processes'
@@ -22,13 +21,11 @@ const DAY_MS = 86_400_000
  * this time, which leaves four seconds for a stall.
  */
 const LIFE_MS = 15_000
-/** The life of a token whose end a client must survive, whether or not it was replaced in time. */
-const SHORT_LIFE_MS = 3_000
 const PLACE = ['--host', 'h1', '--address', LOCAL_HOST]
 const LISTEN = ['--listen', `${LOCAL_HOST}:0`, '--dns', 'off']
 
 /** A node that trusts `authority` for its clients, and has the user 'web'. */
-async function startSecureNode(program: string) {
+async function startSecureNode() {
   const directory = await cleanup.directory()
   const write = (name: string, text: string) => {
     writeFileSync(join(directory, name), text, { mode: 0o600 })
@@ -37,7 +34,7 @@ async function startSecureNode(program: string) {
   const authority = createAuthority({ days: 1 })
   const contact = `${LOCAL_HOST}:${await freePorts(1)}`
   const node = new Program(cleanup, process.execPath, [
-    ...[program, 'node', '--listen', contact, '--members', contact],
+    ...[CASSIO, 'node', '--listen', contact, '--members', contact],
     ...['--data', join(directory, 'data'), '--secret-file', write('secret', SECRET)],
     ...['--tls-ca', write('clients.crt', authority.cert), '--audit-log', join(directory, 'audit')],
   ])
@@ -48,7 +45,7 @@ async function startSecureNode(program: string) {
   await root.access.addUser('web', { grants: [{ kind: 'write', prefix: '' }], byCertificate: true })
   const ca = await secretAuthorities([SECRET])
   const flags = ['--contact', contact, '--tls-ca', write('ca.crt', ca)]
-  return { directory, write, authority, contact, ca, root, flags }
+  return { directory, write, authority, root, flags }
 }
 
 /** A directory whose files change together, by the swap of a link, as Kubernetes mounts secrets. */
@@ -79,7 +76,7 @@ class MountedSecret {
 // Only the search runs this, because a stall of four seconds fails it. The server's
 // `cluster/access/renewal.slow.test.ts` replaces tokens in simulated time.
 deepConcurrentTest('renewal: three new tokens and two new certificates: no error', async () => {
-  const { directory, write, authority, root, flags } = await startSecureNode(CASSIO)
+  const { directory, write, authority, root, flags } = await startSecureNode()
   const mount = new MountedSecret(join(directory, 'mount'))
   const names = ['service', 'agent', 'render', 'watch']
   const issue = (ttlMs: number) =>
@@ -156,7 +153,7 @@ deepConcurrentTest('renewal: three new tokens and two new certificates: no error
 deepConcurrentTest(
   'renewal: the file is renewed too late: the commands say why, and go on',
   async () => {
-    const { write, root, flags } = await startSecureNode(CASSIO)
+    const { write, root, flags } = await startSecureNode()
     const issue = async () => (await root.access.issueToken({ user: 'web', ttlMs: DAY_MS })).token
     const first = await issue()
     const login = [...flags, '--token-file', write('token', first)]
@@ -176,42 +173,5 @@ deepConcurrentTest(
     await watch.says('meanwhile')
     await agent.says('logged in again')
     await until('the host is back', () => root.has('hosts/h1'))
-  },
-)
-
-deepConcurrentTest(
-  'renewal: a node of 0.2.0: a token is replaced before it ends, and one after',
-  async () => {
-    const { program } = await unpackReleased(await cleanup.directory(), 'f8d857f6')
-    const { contact, ca, root } = await startSecureNode(program)
-    const issued: string[] = []
-    const token = async () => {
-      const ttlMs = issued.length === 0 ? SHORT_LIFE_MS : DAY_MS
-      issued.push((await root.access.issueToken({ user: 'web', ttlMs })).token)
-      return issued.at(-1)!
-    }
-    const client = new CassioClient({
-      contactPoints: [contact],
-      token,
-      tls: { ca },
-      ...CLIENT_DEADLINES,
-    })
-    cleanup.add(() => client.disconnect())
-    await client.connect()
-    const watch = client.watch({ key: 'count' })
-    await watch.started
-    const lease = await client.lease('web', { retake: true })
-    let count = 0
-    const countUntil = async (tokens: number) => {
-      for (let isUsed = false; !isUsed; ) {
-        await lease.set('count', ++count)
-        expect((await watch.next()).value).toMatchObject({ type: 'set', value: count })
-        const { tokenId } = await client.access.whoami()
-        isUsed = issued.length >= tokens && tokenId === inspectToken(issued.at(-1)!).id
-      }
-    }
-    await countUntil(2)
-    await root.access.revokeToken(issued[1]!)
-    await countUntil(3)
   },
 )

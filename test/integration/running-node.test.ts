@@ -1,6 +1,5 @@
-import { existsSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { unpackReleased } from '../formats/released'
 import { deepTest } from '../tiers'
 import { Cluster, cassio } from './processes'
 import { Cleanup, until } from './world'
@@ -36,34 +35,24 @@ describe('processes: a running node', () => {
     },
   )
 
-  deepTest('log-level and profile: a node obeys, and an earlier one is named', async () => {
+  deepTest('log-level and profile: a node obeys', async () => {
     const directory = await cleanup.directory()
-    const cluster = await Cluster.plan(cleanup, { nodes: 2, rf: 1 })
-    const [node, earlier] = cluster.nodes
-    node!.flagsOfBuild = ['--found-immediately']
-    earlier!.program = (await unpackReleased(directory, 'f8d857f6')).program
-    await cluster.startAll()
+    const cluster = await Cluster.start(cleanup, { nodes: 1, rf: 1 })
+    const [node] = cluster.nodes
     const run = (...args: string[]) => cassio([...args, '--contact', node!.address], cleanup)
 
     const changed = await run('log-level', 'debug', '--for', '10m', '--json')
     expect([changed.code, JSON.parse(changed.stdout).nodes]).toMatchObject([
-      1,
-      [
-        { address: node!.address, level: 'debug', usual: 'info' },
-        { address: earlier!.address, error: { message: expect.stringMatching('older version') } },
-      ].sort((a, b) => (a.address < b.address ? -1 : 1)),
+      0,
+      [{ address: node!.address, level: 'debug', usual: 'info' }],
     ])
 
-    const [file, none] = [join(directory, 'node.cpuprofile'), join(directory, 'none')]
-    const [taken, refused] = await Promise.all([
-      run('profile', node!.address, '--for', '1s', '--output', file, '--json'),
-      run('profile', earlier!.address, '--output', none),
-    ])
+    const file = join(directory, 'node.cpuprofile')
+    const taken = await run('profile', node!.address, '--for', '1s', '--output', file, '--json')
     const bytes = readFileSync(file)
     expect(JSON.parse(taken.stdout)).toEqual({ address: node!.address, file, bytes: bytes.length })
     const { nodes, samples } = JSON.parse(bytes.toString())
     expect([nodes[0].callFrame.functionName, samples.length > 0]).toEqual(['(root)', true])
-    expect([refused.stderr, existsSync(none)]).toEqual([expect.stringMatching('upgrade it'), false])
     await until('a request is logged', () => {
       return node!.log.some(({ level, protocol }) => level === 'debug' && protocol === 'native')
     })

@@ -1,64 +1,52 @@
 import { execFileSync } from 'node:child_process'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { exchangeProgram, releasedClient, startMixedCluster } from '../formats/mixed-cluster'
 import { deepTest } from '../tiers'
-import { CASSIO, ROOT } from './processes'
+import { Cluster, ROOT } from './processes'
 import { Cleanup, DEADLINE_MS, PATIENCE_MS, until } from './world'
 
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
 
-deepTest(
-  'tls: a released cluster is upgraded, requires TLS, and loses a node: no write fails',
-  async () => {
-    const secret = {
-      text: 'known to the old and the new',
-      file: join(await cleanup.directory(), 'secret'),
+deepTest('tls: a cluster begins to require TLS, and loses a node: no write fails', async () => {
+  const secret = {
+    text: 'known to all nodes and clients',
+    file: join(await cleanup.directory(), 'secret'),
+  }
+  await writeFile(secret.file, secret.text, { mode: 0o600 })
+  const cluster = await Cluster.start(cleanup, {}, secret)
+  const client = await cluster.client()
+  let isDone = false
+  const load = (async () => {
+    for (let count = 0; !isDone; count += 1) {
+      await client.set('count', count)
+      expect(await client.get('count')).toBe(count)
     }
-    await writeFile(secret.file, secret.text, { mode: 0o600 })
-    const mixed = await startMixedCluster(cleanup, 2, {}, secret)
-    const { cluster } = mixed
-    const client = await cluster.client()
-    const upgraded = cluster.addresses[2]
-    let isDone = false
-    const load = (async () => {
-      for (let count = 0; !isDone; count += 1) {
-        await client.set('count', count)
-        expect(await client.get('count')).toBe(count)
-      }
-    })()
-    load.catch(() => {})
-    cleanup.add(() => {
-      isDone = true
-    })
-    const old = await releasedClient(mixed, cleanup)
-    const plainOf = async () => (await client.status(upgraded)).tls!.plain
-    await until('the old SDK is counted', async () => (await plainOf()).sdk === 1)
-    expect(await plainOf()).toMatchObject({ peers: 2 })
-
-    for (const node of cluster.nodes.slice(0, 2)) await exchangeProgram(cluster, node, CASSIO)
-    expect(await plainOf()).toMatchObject({ peers: 0 })
-    await old.set('old', 1)
-    await old.disconnect()
-
-    await client.access.setTlsMode('required')
-    await expect(releasedClient(mixed, cleanup)).rejects.toMatchObject({
-      code: 'CASSIO_UNAUTHORIZED',
-      message: expect.stringContaining('only connections with TLS'),
-    })
-    await cluster.nodes[0]!.kill()
-    cluster.nodes[0]!.start()
-    await cluster.untilWhole()
-    const { tls } = await until('the client is back', () => client.status(cluster.addresses[0]))
-    expect(tls).toMatchObject({
-      mode: 'required',
-      plainAccepted: 0,
-    })
+  })()
+  load.catch(() => {})
+  cleanup.add(() => {
     isDone = true
-    await load
-  },
-)
+  })
+  const plain = await cluster.client({ tls: false })
+  expect((await client.status()).tls!.plain).toMatchObject({ sdk: 1, peers: 0 })
+  await plain.disconnect()
+
+  await client.access.setTlsMode('required')
+  await expect(cluster.client({ tls: false })).rejects.toMatchObject({
+    code: 'CASSIO_TLS_REQUIRED',
+    message: expect.stringContaining('only connections with TLS'),
+  })
+  await cluster.nodes[0]!.kill()
+  cluster.nodes[0]!.start()
+  await cluster.untilWhole()
+  const { tls } = await until('the client is back', () => client.status(cluster.addresses[0]))
+  expect(tls).toMatchObject({
+    mode: 'required',
+    plainAccepted: 0,
+  })
+  isDone = true
+  await load
+})
 
 test('tls: a node and a client without a secret: node:tls is not loaded', () => {
   const script = `

@@ -1,4 +1,4 @@
-/** What the SDK of every version must do with lanes. */
+/** What the SDKs of this version and of the previous release must do with lanes. */
 import assert from 'node:assert/strict'
 import { Socket } from 'node:net'
 import { parseAddress } from '@cassiopeia/protocol'
@@ -47,9 +47,8 @@ export async function checkBlockedPorts(site: Site, sdk: Sdk): Promise<void> {
         assert.equal(await client.get(`blocked/${n}`), reached.size)
       }
       assert.equal((await all(client.scan({ prefix: 'blocked/' }))).length, 10)
-      // Early releases lack these.
-      if (client.increment) assert.equal(await client.increment('blocked/0'), reached.size + 1)
-      if (client.sql) assert.equal((await client.sql.query('SELECT * FROM adults')).length, 1)
+      assert.equal(await client.increment('blocked/0'), reached.size + 1)
+      assert.equal((await client.sql.query('SELECT * FROM adults')).length, 1)
       await client.disconnect()
     }
   } finally {

@@ -7,7 +7,7 @@ import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import { inspect } from 'node:util'
 import { FEATURE_LEVEL_MAX, machineOf } from '@cassiopeia/protocol'
-import { RELEASES, type Released, unpackReleased } from '../../formats/released'
+import { type Released, unpackReleased } from '../../formats/released'
 import { CASSIO } from '../../integration/processes'
 import { Cleanup, NODE_DEADLINE_FLAGS } from '../../integration/world'
 import { Machines, until } from '../../lanes/machines'
@@ -63,8 +63,9 @@ class Trial {
 
   private async upgrade(): Promise<void> {
     const { directory, stored, sdks } = this
-    for (const name of RELEASES) sdks.set(name, await unpackReleased(join(directory, name), name))
-    const command = [process.execPath, sdks.get(RELEASES.at(-1)!)!.program]
+    const released = await unpackReleased(join(directory, 'released'))
+    const command = [process.execPath, released.program]
+    sdks.set('the release', released)
     sdks.set('today', PRESENT)
     for (const words of [['create-ca'], ['create-client', 'billing']]) {
       execFileSync(process.execPath, [CASSIO, 'cert', ...words], { cwd: directory, stdio: 'pipe' })

@@ -49,8 +49,7 @@ async function main() {
   })
   const resolveAsNode = Module._resolveFilename
   require('../../sim/load-typescript')
-  const { RELEASE_LEVELS, RELEASES } = require('../../formats/released.ts')
-  const commit = RELEASES.at(-1)
+  const { RELEASE: commit } = require('../../formats/released.ts')
   const found = values.release ?? process.env.CASSIO_TEST_RELEASE ?? build(commit)
   if (found === undefined) {
     console.log(`left out, since this clone lacks the commit ${commit}`)
@@ -71,7 +70,7 @@ async function main() {
   // Some helpers of the tests read Jest's `test` when they are loaded. Nothing calls it here.
   globalThis.test = {}
   await require('./scenario.ts').main({
-    release: { checkout, commit, level: RELEASE_LEVELS[commit] },
+    release: { checkout, commit },
     isTrial: values.trial,
     hasDatacenters: values.datacenters,
     cores: values.lanes ? 2 : 1,

@@ -10,7 +10,7 @@ import { randomBytes } from 'node:crypto'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { FEATURE_LEVEL_MAX, parseAddress } from '@cassiopeia/protocol'
+import { FEATURE_LEVEL_MAX, FEATURE_LEVEL_MIN, parseAddress } from '@cassiopeia/protocol'
 import { startSeaweed } from '../../buckets/seaweed'
 import { releasedCaller } from '../../formats/mixed-cluster'
 import { type Child, Cluster, type NodeProcess, type Secret } from '../../integration/processes'
@@ -30,7 +30,7 @@ const CREATE_VIEW = `CREATE MATERIALIZED VIEW carts.by_state AS SELECT * FROM ca
   WHERE state IS NOT NULL AND id IS NOT NULL PRIMARY KEY (state, id)`
 
 export interface Settings {
-  readonly release: { readonly checkout: string; readonly commit: string; readonly level: number }
+  readonly release: { readonly checkout: string; readonly commit: string }
   readonly isTrial: boolean
   readonly hasDatacenters: boolean
   readonly cores: number
@@ -109,7 +109,7 @@ class Scenario {
     await this.cluster.startAll()
     this.old = await Site.open(this.cluster, this.release, this.programs)
     this.present = await Site.open(this.cluster, PRESENT, this.programs)
-    await this.expectLevel(release.level)
+    await this.expectLevel(FEATURE_LEVEL_MIN)
     await until('all lanes have their shares', async () => {
       const { client } = this.old
       const [{ members }, { move }] = [await client.status(), await client.members()]
@@ -160,7 +160,7 @@ class Scenario {
         await exchange(node, PRESENT)
         if (node === this.cluster.nodes.at(-1)) return
         await this.check(this.old)
-        await this.expectLevel(this.settings.release.level)
+        await this.expectLevel(FEATURE_LEVEL_MIN)
         await this.expectHeldBack()
       })
     }
@@ -168,7 +168,7 @@ class Scenario {
 
   /** The manual's way back. Each node stops as soon as the one before it is ready. */
   private async tryAndGoBack(): Promise<void> {
-    const { level } = this.settings.release
+    const level = FEATURE_LEVEL_MIN
     const limit = ['--feature-level-max', `${level}`]
     const restartAll = async (flags: string[]) => {
       for (const node of this.cluster.nodes) await exchange(node, PRESENT, flags)
@@ -298,12 +298,7 @@ class Scenario {
   /** The first node runs the present version, and the last one holds the level back. */
   private async expectHeldBack(): Promise<void> {
     const [first, , last] = this.cluster.nodes as NodeProcess[]
-    const words = ['members', '--contact', first!.address, '--remove-dead-after', '30m']
-    const { code, stderr } = await this.present.start(...words).exited
-    assert.equal(code, 2)
-    // A leader that runs the release does not know the setting.
-    assert.match(stderr, /feature level 9|no field 'removeDeadAfterMs'/)
-    const status = await this.present.cassio('status')
+    const status = await this.present.cassio('status', '--contact', first!.address)
     // Lanes are listed by their own ports, which follow that of their machine.
     const { host, port } = parseAddress(last!.address)
     const member = `${host}:${this.settings.cores > 1 ? port + 1 : port}`

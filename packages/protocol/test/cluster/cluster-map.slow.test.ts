@@ -1,7 +1,5 @@
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { unpackReleased } from '../../../../test/formats/released'
 import { byTier } from '../../../../test/tiers'
 import {
   type ClusterMap,
@@ -96,32 +94,6 @@ describe('a change of the cluster map', () => {
     )
     const example = /`(82 a5 [0-9a-f ]+)`/.exec(page)![1]!.replaceAll(' ', '')
     expect(encodeMapChange(change).toString('hex')).toBe(example)
-  })
-})
-
-describe('cluster map as the released version reads it', () => {
-  const directory = mkdtempSync(join(tmpdir(), 'cassio-released-map-'))
-  afterAll(() => rmSync(directory, { recursive: true, force: true }))
-
-  it('maps for clients, also during a change: all fields that it knows are read', async () => {
-    await unpackReleased(directory)
-    const bundle = join(directory, 'bundle', 'cassio.js')
-    const reader = join(directory, 'bundle', 'map-reader.js')
-    const exported = ';init_cluster_map();module.exports={decodeClusterMap}'
-    writeFileSync(reader, `${readFileSync(bundle, 'utf8')}${exported}`)
-    const released: { decodeClusterMap(bytes: Buffer): unknown } = require(reader)
-    const random = new SeededRandom(SEED)
-    for (let round = 0; round < 50; round += 1) {
-      const map = drawMap(random)
-      const { clusterId, epoch, members, replicationFactor, partitionBits, placement } = map
-      const known = { clusterId, epoch, members, replicationFactor, partitionBits, placement }
-      // It passes on the names that it does not know.
-      const { featureLevel } = map
-      expect(released.decodeClusterMap(encodeMapForClients(map))).toEqual({
-        ...known,
-        featureLevel,
-      })
-    }
   })
 })
 
