@@ -44,19 +44,17 @@ test("formats: Consul's sessions and locks, version 1: an agent obeys them", asy
 /** A hidden holder with a delay of 15 s, as feature level 8 first stored it. */
 const HOLDER = { session: FIXTURE.session, behavior: 'release', lockDelayMs: 15_000 }
 
-test.each([
-  [8, HOLDER],
-  [8, { ...HOLDER, isOusted: true }],
-  [7, HOLDER],
-])("formats: Consul's hidden holders, at feature level %d: count from 8 on", (level, holder) =>
-  withCluster({ ...THREE, node: { ...THREE.node, featureLevelMax: level } }, async (cluster) => {
-    const client = await connectClient(cluster)
-    const key = Buffer.from('\xff\0cassiopeia-holders\0app/k', 'latin1')
-    await cluster.run(client.set(key, holder))
-    const host = new SimHost(cluster, 'h2')
-    await host.agent({ writable: ['app/'] })
-    const next = (await host.ask('PUT /v1/session/create')).json.ID
-    expect((await host.ask(`PUT /v1/kv/app/k?acquire=${next}`)).json).toBe(level < 8)
-    expect(await cluster.run(client.get(key))).toMatchObject(HOLDER)
-  }),
+test.each([HOLDER, { ...HOLDER, isOusted: true }])(
+  "formats: Consul's hidden holders: count",
+  (holder) =>
+    withCluster(THREE, async (cluster) => {
+      const client = await connectClient(cluster)
+      const key = Buffer.from('\xff\0cassiopeia-holders\0app/k', 'latin1')
+      await cluster.run(client.set(key, holder))
+      const host = new SimHost(cluster, 'h2')
+      await host.agent({ writable: ['app/'] })
+      const next = (await host.ask('PUT /v1/session/create')).json.ID
+      expect((await host.ask(`PUT /v1/kv/app/k?acquire=${next}`)).json).toBe(false)
+      expect(await cluster.run(client.get(key))).toMatchObject(HOLDER)
+    }),
 )

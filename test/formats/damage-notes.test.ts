@@ -6,7 +6,7 @@ import { connectClient } from '../../packages/kv/test/node/support'
 import { partsOf } from '../../packages/kv/test/replication/transactions/internals'
 import { type FrozenFiles, filesOf, frozen, putFiles } from './frozen'
 
-const NODE = { partitionBits: 10, antiEntropy: false, featureLevelMax: 8 }
+const NODE = { partitionBits: 10, antiEntropy: false }
 const ACCEPTANCE = { '/data/accept-damage': '' }
 
 const start = (nodes: number) =>

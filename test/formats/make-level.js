@@ -3,7 +3,7 @@
 const { mkdirSync, writeFileSync } = require('node:fs')
 const { dirname, join } = require('node:path')
 const { CassioClient } = require('../../packages/client')
-const { FEATURE_LEVEL_MAX } = require('../../packages/protocol')
+const { FEATURE_LEVEL_MAX, FEATURE_LEVEL_MIN } = require('../../packages/protocol')
 const { startCluster } = require('../../packages/server')
 
 const secret = 'the secret of the fixtures'
@@ -36,7 +36,7 @@ async function fill(client) {
 
 async function main() {
   // The level is raised, so that the voter's log has that change.
-  const held = { ...node, featureLevelMax: 0 }
+  const held = { ...node, featureLevelMax: FEATURE_LEVEL_MIN }
   const cluster = await startCluster({ simulated: true, nodes: 1, seed: 'formats', node: held })
   await cluster.run(cluster.restart(0, { featureLevelMax: FEATURE_LEVEL_MAX }))
   await cluster.advance(5_000)

@@ -24,7 +24,7 @@ async function restartOn(cluster: SimulatedCluster, nodes: FrozenFiles[]): Promi
 
 /** Returns the directories from before a write at ONE, and the own hint of its coordinator. */
 async function makeOwnHint(): Promise<FrozenFiles[]> {
-  await using cluster = await start(3, 'formats', { featureLevelMax: 8 })
+  await using cluster = await start(3, 'formats', {})
   await cluster.run((await connectClient(cluster)).set('k', 'old', { consistency: 'ALL' }))
   cluster.partition([[0], [1, 2]])
   await cluster.advance(6_000)
@@ -41,7 +41,7 @@ async function makeOwnHint(): Promise<FrozenFiles[]> {
 
 test('formats: only an own hint has a write at ONE: it is applied, however old', async () => {
   const nodes = await frozen('own-hints-1', makeOwnHint)
-  await using cluster = await start(3, 'later', { featureLevelMax: 8, hintAgeMaxMs: 60_000 })
+  await using cluster = await start(3, 'later', { hintAgeMaxMs: 60_000 })
   await restartOn(cluster, nodes)
   expect(String(await cluster.run((await connectClient(cluster)).get('k')))).toBe('new')
 })

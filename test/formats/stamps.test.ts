@@ -1,4 +1,3 @@
-import { FeatureLevel } from '@cassiopeia/protocol'
 import { connectClient } from '../../packages/kv/test/node/support'
 import { partsOf } from '../../packages/kv/test/replication/transactions/internals'
 import { RespClient } from '../../packages/redis/test/resp-client'
@@ -7,8 +6,8 @@ import { type FrozenFiles, filesOf, frozen, putFiles } from './frozen'
 
 const NODES = [0, 1, 2]
 
-function start(featureLevelMax: number = FeatureLevel.weakWrites): Promise<SimulatedCluster> {
-  const node = { partitionBits: 10, hintBytesMax: 0, featureLevelMax }
+function start(): Promise<SimulatedCluster> {
+  const node = { partitionBits: 10, hintBytesMax: 0 }
   return startCluster({ simulated: true, seed: 'formats', node })
 }
 
@@ -92,19 +91,4 @@ test('formats: the file of saved writes is damaged: the node starts without it',
   const [first, second, third] = await withSavedWrite()
   await using cluster = await startFrom([first!, second!, { ...third, '/data/replaced': 'AAAA' }])
   expect(cluster.machine(2).disk.paths()).not.toContain('/data/replaced')
-})
-
-test('formats: at the feature level of 0.5.0: a given stamp is not marked, and not claimed', async () => {
-  await using cluster = await start(FeatureLevel.weakWrites - 1)
-  const client = await connectClient(cluster)
-  const time = Math.floor(cluster.clientPorts().clock.wallMs())
-  const timestamp = `${time}-0-1234567812345678`
-  await cluster.run(async () => {
-    const { stamp } = await client.del('k', { timestamp: time, consistency: 'ONE' })
-    expect(stamp).toBe(`${time}-0-00ffffffffffffff`)
-    await client.set('k', 'a', { timestamp })
-    await client.del('k')
-    expect((await client.set('k', 'b', { timestamp })).stamp).toBe(timestamp)
-    await client.disconnect()
-  })
 })
