@@ -1,4 +1,9 @@
-import { invalid, type MembersRequest, parseFactors } from '@cassiopeia/protocol'
+import {
+  type ClusterMember,
+  invalid,
+  type MembersRequest,
+  parseFactors,
+} from '@cassiopeia/protocol'
 import { splitList } from '../commands/node-flags'
 import type { VerbInput } from '../verbs/verb'
 
@@ -46,6 +51,39 @@ export function readReplicas(input: VerbInput): MembersRequest {
   } catch (error) {
     throw invalid(`--rf: ${(error as Error).message}`)
   }
+}
+
+/**
+ * Replaces each host name in `requested` with the full address of the member on that host, if there
+ * is exactly one. A node would take a name such as 'db1' for the beginning of an id, if one fits,
+ * and so might change another member. Pure.
+ */
+export function withWholeAddresses(
+  requested: MembersRequest,
+  members: readonly (Pick<ClusterMember, 'address'> & { readonly datacenter?: string })[],
+): MembersRequest {
+  const whole = (name: string) => {
+    // A datacenter may have the same name as a host. With `--rf NAME=N`, the datacenter is meant.
+    if (requested.factors && members.some(({ datacenter }) => datacenter === name)) return name
+    const meant = members.filter(({ address }) => hostOf(address) === name.toLowerCase())
+    return meant.length === 1 ? meant[0]!.address : name
+  }
+  const { add, drain, remove, replace, weights, place } = requested
+  return {
+    ...requested,
+    ...(add && { add: add.map(whole) }),
+    ...(drain && { drain: drain.map(whole) }),
+    ...(remove && { remove: remove.map(whole) }),
+    ...(replace && { replace: replace.map(({ old, by }) => ({ old: whole(old), by: whole(by) })) }),
+    ...(place && { place: place.map((each) => ({ ...each, node: whole(each.node) })) }),
+    ...(weights && {
+      weights: weights.map(({ node, weight }) => ({ node: whole(node), weight })),
+    }),
+  }
+}
+
+function hostOf(address: string): string {
+  return address.slice(0, address.lastIndexOf(':')).toLowerCase()
 }
 
 function listed(name: keyof MembersRequest, values: readonly unknown[]): MembersRequest {

@@ -3,7 +3,7 @@ import { askStatus } from '../../members/ask-status'
 import { askVoters } from '../../members/ask-voters'
 import { beginChange, withAdviceIfUnknown } from '../../members/begin-change'
 import { followMove } from '../../members/follow-move'
-import { parseRequest } from '../../members/read-request'
+import { parseRequest, withWholeAddresses } from '../../members/read-request'
 import { planByMachine } from '../../output/machines'
 import {
   adviseOnMembers,
@@ -152,7 +152,7 @@ async function setRemoval(call: VerbCall, change: MembersRequest): Promise<VerbO
   return 'found'
 }
 
-async function change(call: VerbCall, requested: MembersRequest): Promise<VerbOutcome> {
+async function change(call: VerbCall, given: MembersRequest): Promise<VerbOutcome> {
   const { input, print, style } = call
   const needsConfirmation = !input.flag('yes') && !input.flag('plan')
   if (needsConfirmation && call.ask === undefined) {
@@ -160,6 +160,7 @@ async function change(call: VerbCall, requested: MembersRequest): Promise<VerbOu
     throw invalid('members asks for confirmation, but there is no terminal', advice)
   }
   const client = await call.connect()
+  const requested = withWholeAddresses(given, client.clusterMap().members)
   for (;;) {
     const planned = await askVoters(client, { action: 'plan', change: requested }, call.request)
     const plan = planByMachine(planned.plan!, client.clusterMap().members)
