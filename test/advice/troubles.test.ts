@@ -1,6 +1,5 @@
 /** The advice of `cassio status` for nodes that run, but are slow, full or set up wrongly. */
 import * as version from '../../packages/kv/src/base/common/version'
-import { SlowNodeWatch } from '../../packages/kv/src/cluster/health/slow-node-watch'
 import { heedSection } from './heed'
 import { addressOf, Operator } from './operator'
 

@@ -1,11 +1,6 @@
 import type { MembersOptions } from '@cassiopeia/client'
 import { processClock, type RetryClock, RetryPolicy } from '@cassiopeia/env'
-import {
-  asUnknown,
-  type CassioError,
-  isTransient,
-  type MembersAnswer,
-} from '@cassiopeia/protocol'
+import { asUnknown, type CassioError, isTransient, type MembersAnswer } from '@cassiopeia/protocol'
 import type { CallRequest, VerbClient } from '../verbs/client'
 
 /** How long to wait for a Raft election. It takes 2 to 4 seconds, or longer on busy nodes. */

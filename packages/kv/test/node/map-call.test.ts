@@ -1,4 +1,4 @@
-import { nextPlacement, PlacementTable } from '@cassiopeia/placement'
+import { nextPlacement } from '@cassiopeia/placement'
 import {
   type ClusterMap,
   decodeClusterMap,

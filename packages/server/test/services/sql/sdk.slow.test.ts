@@ -1,6 +1,6 @@
 import type { CassioClient } from '@cassiopeia/client'
 import { KeyedRandom } from '@cassiopeia/env'
-import { CassioError } from '@cassiopeia/protocol'
+import type { CassioError } from '@cassiopeia/protocol'
 import { seeds } from '../../../../../test/seed'
 import { byTier, deepOnly, deepTest } from '../../../../../test/tiers'
 import { connectClient, failure, withCluster } from '../../../../kv/test/node/support'
