@@ -76,8 +76,8 @@ async function restartOn(cluster: SimulatedCluster, ...nodes: FrozenFiles[]): Pr
   for (const [node, files] of nodes.entries()) {
     cluster.machine(node).disk.wipe()
     putFiles(cluster.machine(node), files)
-    await cluster.run(cluster.restart(node))
   }
+  await cluster.run(Promise.all(nodes.map((_, node) => cluster.restart(node))))
 }
 
 test('formats: an identity after a failed start: the earlier watermarks still count', async () => {

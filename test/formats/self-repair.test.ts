@@ -1,4 +1,5 @@
 import { startCluster } from '@cassiopeia/server'
+import { insideOf } from '../inside'
 import { type FrozenFiles, filesOf, frozen, putFiles } from './frozen'
 
 const start = () => startCluster({ simulated: true, seed: 'formats', node: { partitionBits: 10 } })
@@ -36,7 +37,9 @@ test.each([
   await cluster.advance(60_000)
   cluster.machine(0).disk.wipe()
   putFiles(cluster.machine(0), { ...files, ...(isOlder && { '/data/losses': older }) })
-  await cluster.run(cluster.restart(0))
-  expect(cluster.node(0).unreadiness()).toMatch(progress)
+  // Alone, the node cannot migrate its cluster map, and so does not begin to serve.
+  cluster.restart(0).catch(() => {})
+  await cluster.advance(1_000)
+  expect(insideOf(cluster.node(0)).selfRepair.progress).toMatch(progress)
   await cluster.close()
 })

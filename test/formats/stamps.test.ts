@@ -39,9 +39,10 @@ async function make(): Promise<Fixture> {
   return { nodes: NODES.map((node) => filesOf(cluster.machine(node))), timestamp }
 }
 
+/** @param staying The nodes that keep running once the cluster map is migrated. */
 async function startFrom(
   nodes: readonly FrozenFiles[],
-  started = NODES,
+  staying = NODES,
 ): Promise<SimulatedCluster> {
   const cluster = await start()
   for (const node of NODES) {
@@ -50,7 +51,8 @@ async function startFrom(
     putFiles(cluster.machine(node), nodes[node]!)
   }
   await cluster.advance(30_000)
-  await cluster.run(Promise.all(started.map((node) => cluster.restart(node))))
+  await cluster.run(Promise.all(NODES.map((node) => cluster.restart(node))))
+  for (const node of NODES) if (!staying.includes(node)) cluster.kill(node)
   await cluster.advance(3_000)
   return cluster
 }
@@ -78,6 +80,7 @@ test('formats: a write at ONE that 0.6.0 has saved is applied, and its file remo
 test('formats: a saved write finds no majority at first: it outlasts a restart and a repair', async () => {
   await using cluster = await startFrom(await withSavedWrite(), [2])
   await cluster.run(cluster.restart(2))
+  expect(cluster.machine(2).disk.paths()).toContain('/data/replaced')
   partsOf(cluster, 2).serial.parts.saved.timer.cancel()
   await cluster.run(Promise.all([0, 1].map((node) => cluster.restart(node))))
   await cluster.advance(3_000)

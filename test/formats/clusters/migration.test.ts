@@ -1,10 +1,10 @@
 /** The migration of a frozen cluster, when something is unusual or goes wrong. */
-import { decodeClusterMap, FEATURE_LEVEL_MAX, featureLevelOf } from '@cassiopeia/protocol'
+import { decodeClusterMap, FEATURE_LEVEL_MAX, FEATURE_LEVEL_MIN, featureLevelOf } from '@cassiopeia/protocol'
 import { readRecord } from '@cassiopeia/storage'
 import { heed } from '../../advice/heed'
 import { insideOf } from '../../inside'
 import { testSeeds } from '../../seed'
-import { byTier, deepOnly } from '../../tiers'
+import { byTier, deepOnly, deepTest } from '../../tiers'
 import { COMMITS } from './frozen-clusters'
 import { LIMIT_MS, ThawedCluster } from './thawed-cluster'
 
@@ -40,7 +40,9 @@ test.each(byTier(['0.1.0', '0.3.0'], ALL))(
     await using thawed = new ThawedCluster(name)
     const { cluster, frozen } = thawed
     const before = await storedMap(thawed, 0)
-    const starting = thawed.launch([0])
+    const held = await thawed.start([0], { featureLevelMax: FEATURE_LEVEL_MIN }).catch((it) => it)
+    heed('Start all nodes without --feature-level-max.', held.advice)
+    thawed.launch([0]).catch(() => {})
     await cluster.advance(LONG_MS)
     const node = cluster.node(0)
     const others = frozen.nodes.slice(1).map(({ address }) => address)
@@ -54,8 +56,7 @@ test.each(byTier(['0.1.0', '0.3.0'], ALL))(
     expect(node.coordinator.shared.store.featureLevel).toBe(frozen.featureLevel)
 
     heed('Start all nodes with this version.', node.notFormed().advice)
-    await cluster.run(Promise.all([starting, thawed.launch([1, 2])]), LIMIT_MS)
-    await cluster.run(thawed.lanes.connected(), LIMIT_MS)
+    await thawed.start([1, 2])
     await thawed.expectContents('directory')
   },
 )
@@ -65,6 +66,9 @@ test.each(byTier(['0.1.0', '0.2.0'], ALL))(
   async (name) => {
     await using thawed = new ThawedCluster(name)
     const { cluster } = thawed
+    thawed.launch([0]).catch(() => {})
+    await cluster.advance(1_000)
+    heed('If most are lost for good, start one with --recover.', cluster.node(0).notFormed().advice)
     await thawed.start([0], { recover: true })
     expect(cluster.node(0).featureLevel).toBe(FEATURE_LEVEL_MAX)
     const client = await thawed.client()
@@ -76,6 +80,18 @@ test.each(byTier(['0.1.0', '0.2.0'], ALL))(
       await cluster.run(client.keyspaces.change(keyspace.name, { replicationFactor: 1 }))
       await cluster.run(thawed.lanes.settled(), LIMIT_MS)
     }
+    await thawed.expectContents('directory')
+  },
+)
+
+deepTest.each(ALL.slice(1))(
+  'migration: %s, with a node that has lost files: the node repairs itself afterwards',
+  async (name) => {
+    await using thawed = new ThawedCluster(name)
+    const { cluster } = thawed
+    for (const file of ['raft', 'MANIFEST']) cluster.machine(2).disk.unlink(`/data/${file}`)
+    await thawed.start()
+    await cluster.simulation.runUntil(() => cluster.node(2).unreadiness() === undefined, LIMIT_MS)
     await thawed.expectContents('directory')
   },
 )
