@@ -21,9 +21,7 @@ const IN_MESSAGE = /[:;,] (?:or )?((?:give|move|restart|run|start|stop|type|upgr
 /** Advice that no test follows, by file or by sentence, with the reason. */
 const EXEMPT: Readonly<Record<string, string>> = {
   'packages/kv/src/node/pass-time.ts': 'It refuses requests.',
-  'packages/kv/src/cluster/topology/feature-gate.ts': 'It refuses requests.',
-  'packages/kv/src/cluster/topology/map-format.ts': 'It needs a release without users.',
-  'upgrade it': 'It needs a release without changes of members.',
+  'packages/kv/src/cluster/topology/feature-gate.ts': 'It refuses requests, and old programs.',
   'Lower that first, by the version before: cassio members --rf …': 'It needs that version.',
   'Use --cores 1 or --cores auto.': 'It needs another system than Linux.',
   'Mount or link lanes/N/… too, before the lanes get data.': 'It needs a second file system.',

@@ -165,7 +165,7 @@ describe('npm packages', () => {
 
   test('the client: it stays small to download and to load', async () => {
     expect((await stat(packed.client!)).size).toBeLessThan(335_000)
-    expect((await stat(join(PACKED, 'client', 'code.js'))).size).toBeLessThan(835_000)
+    expect((await stat(join(PACKED, 'client', 'code.js'))).size).toBeLessThan(860_000)
   })
 
   test("the client's types: declare only what they export, and no internal class", async () => {

@@ -1,5 +1,5 @@
 import { CassioClient } from '@cassiopeia/client'
-import type { ClusterAccess, UsersAnswer } from '@cassiopeia/protocol'
+import { type ClusterAccess, NO_USERS, type UsersAnswer } from '@cassiopeia/protocol'
 import { insideOf } from '../../../../../test/inside'
 import { EDITS_KEPT, editOnce } from '../../../src/cluster/access/edit-once'
 import { failure } from '../../node/support'
@@ -56,15 +56,14 @@ describe('access: an edit arrives twice', () => {
     }),
   )
 
-  test('access: many edits: the map keeps a bounded number of ids, and none before a change', () => {
-    const edit = (access: ClusterAccess | undefined, mode: 'optional' | 'required', n: number) => {
+  test('access: many edits: the map keeps a bounded number of ids', () => {
+    const edit = (access: ClusterAccess, mode: 'optional' | 'required', n: number) => {
       const editId = Buffer.from(String(n).padStart(8))
       return editOnce(access, { do: 'tls', mode, editId }, { epoch: n, passedMs: 0 })?.access
     }
-    let access = edit(undefined, 'optional', 0)
-    expect(access).toBeUndefined()
-    for (let n = 1; n <= EDITS_KEPT + 1; n += 1) access = edit(access, 'required', n)
-    expect(access!.edits).toHaveLength(EDITS_KEPT)
+    let access = NO_USERS
+    for (let n = 1; n <= EDITS_KEPT + 1; n += 1) access = edit(access, 'required', n)!
+    expect(access.edits).toHaveLength(EDITS_KEPT)
     expect(edit(access, 'optional', 2)).toBeUndefined()
     expect(edit(access, 'optional', 1)).toMatchObject({ tls: 'optional' })
   })

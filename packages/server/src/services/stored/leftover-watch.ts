@@ -67,7 +67,7 @@ export class LeftoverWatch {
     const advice =
       this.failure === undefined
         ? 'Restart it with --rename-reserved-keys. The keys then begin with the bytes FF 01. ' +
-          'Until then, backups lack them, and no keyspace can be created.'
+          'They are in no backup until then, and no keyspace can be created.'
         : `It keeps trying to rename ${this.failure}`
     const node = this.parts.settings.advertise
     return [{ kind: 'reserved-keys', node, message: this.describe(), advice }]
