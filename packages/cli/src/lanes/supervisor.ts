@@ -179,7 +179,11 @@ export class Supervisor implements LaneOwner {
       this.spread.forgetHomes()
       await this.listen(serving)
       await this.around.announce(serving.formed!)
-    } else if (first?.listening && !this.machine.isMember) await this.listen(first)
+    } else if (first?.listening && (!this.machine.isMember || this.machine.awaitsMigration)) {
+      // No lane serves before it has met other machines, which may know only this port. Callers
+      // learn there what the machine waits for.
+      await this.listen(first)
+    }
   }
 
   private async listen(lane: LaneProcess): Promise<void> {
