@@ -15,7 +15,7 @@ import {
 } from '../integration/processes'
 import { type Caller, Workload } from '../integration/workload'
 import { Cleanup, freePorts, LOCAL_HOST, until } from '../integration/world'
-import { byTier, deepTest } from '../tiers'
+import { byTier, deepTest, IS_DEEP } from '../tiers'
 import { exchangeProgram, releasedCaller, releasedClient, startMixedCluster } from './mixed-cluster'
 import { unpackReleased } from './released'
 
@@ -132,19 +132,22 @@ test('rolling upgrade: under load, with a way back and then for good: no call fa
     await expectOnAllReplicas(client, step)
     const partitions = KEYS.map((key) => client.where(key).partition)
     expect(await client.repair({ partitions })).toMatchObject({ failures: [] })
-    await exercise(clients, step)
+    if (IS_DEEP || steps <= 2) await exercise(clients, step)
   }
   const useCommand = async (program: string) => {
     await run(program, cluster, 'set', 'typed', program)
     expect(await client.get('typed')).toBe(program)
     expect(await run(program, cluster, 'status')).toContain(third.address)
+    if (!IS_DEEP) return
     await client.repair()
     const backup = ['backup', join(directory, 'backups'), '--unencrypted', '--json']
-    return JSON.parse(await run(program, cluster, ...backup)).kind
+    // Both commands continue one chain.
+    const { kind } = JSON.parse(await run(program, cluster, ...backup))
+    expect(kind).toBe(steps === 0 ? 'full' : 'increment')
   }
 
   await exercise(clients, 'before')
-  expect(await useCommand(CASSIO)).toBe('full')
+  await useCommand(CASSIO)
   // One limited member holds the level.
   first.flagsOfBuild = ['--feature-level-max', `${FEATURE_LEVEL_MIN}`]
   for (const node of cluster.nodes) await exchange(node, CASSIO)
@@ -158,7 +161,7 @@ test('rolling upgrade: under load, with a way back and then for good: no call fa
   await exchange(first, CASSIO)
   await untilLevel(client, cluster, FEATURE_LEVEL_MAX)
   await exercise(clients, 'after')
-  expect(await useCommand(released.program)).toBe('increment')
+  await useCommand(released.program)
   for (const workload of workloads) {
     await workload.stop()
     await workload.verify(client, 'ALL')

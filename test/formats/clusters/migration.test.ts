@@ -1,5 +1,10 @@
 /** The migration of a frozen cluster, when something is unusual or goes wrong. */
-import { decodeClusterMap, FEATURE_LEVEL_MAX, FEATURE_LEVEL_MIN, featureLevelOf } from '@cassiopeia/protocol'
+import {
+  decodeClusterMap,
+  FEATURE_LEVEL_MAX,
+  FEATURE_LEVEL_MIN,
+  featureLevelOf,
+} from '@cassiopeia/protocol'
 import { readRecord } from '@cassiopeia/storage'
 import { heed } from '../../advice/heed'
 import { insideOf } from '../../inside'
