@@ -402,17 +402,21 @@ scenario('an import repeats keys, within and across batches: the last entries st
 })
 
 scenario('commits are stuck at a paused node: reads of their keys wait a second', async () => {
-  await sleep(12_000)
-  cluster.pause(0)
-  const [commits, reads] = [[], []] as Promise<unknown>[][]
-  // Transactions that begin together would share one commit, and so one node.
-  for (const key of range(9).map((i) => `stuck:${i}`)) {
-    commits!.push(client.transaction((t) => t.set(key, 1)))
-    reads!.push(client.get(key, { timeoutMs: 3_000 }))
-    await sleep(1)
+  const values: unknown[] = []
+  // The client may send no commit to a given node, so each is paused in turn.
+  for (const node of range(3)) {
+    await sleep(12_000)
+    cluster.pause(node)
+    const [commits, reads] = [[], []] as Promise<unknown>[][]
+    // Transactions that begin together would share one commit, and so one node.
+    for (const key of range(9).map((i) => `stuck:${node}:${i}`)) {
+      commits!.push(client.transaction((t) => t.set(key, 1)))
+      reads!.push(client.get(key, { timeoutMs: 3_000 }))
+      await sleep(1)
+    }
+    values.push(...(await Promise.all(reads!).finally(() => cluster.resume(node))))
+    await Promise.all(commits!)
   }
-  const values = await Promise.all(reads!).finally(() => cluster.resume(0))
-  await Promise.all(commits!)
   expect(new Set(values)).toEqual(new Set([1, undefined]))
 })
 
