@@ -39,7 +39,7 @@ test.each(byTier(['0.1.0'], [...ALL, '0.6.0-lanes']))(
   },
 )
 
-test.each(byTier(['0.1.0', '0.3.0'], ALL))(
+test.each(byTier(['0.1.0'], ALL))(
   'migration: %s, with one node alone: it is not ready, says why, and keeps its formats',
   async (name) => {
     await using thawed = new ThawedCluster(name)
@@ -66,7 +66,7 @@ test.each(byTier(['0.1.0', '0.3.0'], ALL))(
   },
 )
 
-test.each(byTier(['0.1.0', '0.2.0'], ALL))(
+test.each(byTier(['0.2.0'], ALL))(
   'migration: %s, with two of three voters lost: --recover opens all data',
   async (name) => {
     await using thawed = new ThawedCluster(name)
