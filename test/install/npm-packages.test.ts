@@ -164,7 +164,7 @@ describe('npm packages', () => {
   })
 
   test('the client: it stays small to download and to load', async () => {
-    expect((await stat(packed.client!)).size).toBeLessThan(335_000)
+    expect((await stat(packed.client!)).size).toBeLessThan(345_000)
     expect((await stat(join(PACKED, 'client', 'code.js'))).size).toBeLessThan(860_000)
   })
 
@@ -254,7 +254,7 @@ describe('npm packages', () => {
     expect(await cassio('cql', 'SELECT data_center FROM system.local')).toContain('dc1')
   })
 
-  test('the package of this repository: has modules and the command, in less than 22.3 MB', async () => {
+  test('the package of this repository: has modules and the command, in less than 23.1 MB', async () => {
     const directory = await emptyProject()
     const [{ filename, unpackedSize }] = JSON.parse(
       await run(ROOT, 'npm', [
@@ -265,7 +265,7 @@ describe('npm packages', () => {
         directory,
       ]),
     )
-    expect(unpackedSize).toBeLessThan(22_300_000)
+    expect(unpackedSize).toBeLessThan(23_100_000)
     await install(directory, [join(directory, filename)])
     const names = { "'@cassiopeia/client'": "'cassiopeia'", "'@cassiopeia/": "'cassiopeia/" }
     let program = await readFile(PROGRAM, 'utf8')

@@ -56,7 +56,11 @@ function create({ client }: Scene, name: string): Promise<unknown> {
 async function expectOneMap(scene: Scene, nodes: readonly number[], kept: string): Promise<void> {
   await create(scene, 'last')
   await scene.sleep(3_000)
-  const maps = nodes.map((node) => scene.cluster.node(node).context.view!.map)
+  const mapsNow = () => nodes.map((node) => scene.cluster.node(node).context.view!.map)
+  // A rebuild may still change the map, and each change takes some milliseconds to spread.
+  const isSpreading = () => new Set(mapsNow().map(({ epoch }) => epoch)).size > 1
+  for (let waited = 0; waited < 1_000 && isSpreading(); waited += 10) await scene.sleep(10)
+  const maps = mapsNow()
   for (const map of maps) expect(map).toEqual(maps[0])
   expect(maps[0]!.members).toHaveLength(scene.cluster.contactPoints.length)
   expect(maps[0]!.keyspaces!.map(({ name }) => name)).toContain(kept)

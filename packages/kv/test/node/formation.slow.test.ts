@@ -1,6 +1,6 @@
 import { CassioClient } from '@cassiopeia/client'
 import { KeyedRandom, type Ports, Simulation } from '@cassiopeia/env'
-import { type CassioError, MessageType, pack } from '@cassiopeia/protocol'
+import { type CassioError, FEATURE_LEVEL_MAX, MessageType, pack } from '@cassiopeia/protocol'
 import { type Node, type NodeOptions, startCluster, startNode } from '@cassiopeia/server'
 import { insideOf } from '../../../../test/inside'
 import { byTier } from '../../../../test/tiers'
@@ -199,6 +199,7 @@ describe('formation', () => {
     const founding = Reflect.get(Reflect.get(node!, 'membership'), 'foundingText') as string
     await wire.handshake(undefined, {
       role: 'peer',
+      featureLevelMax: FEATURE_LEVEL_MAX,
       nodeId: 'b',
       address: ADDRESSES[1]!,
       generation: 1,

@@ -414,7 +414,7 @@ describe('streams', () => {
       const { repair } = insideOf(cluster.node(1))
       const view = sharedOf(cluster, 1).view!
       const ports = {
-        own: repair.ownSide,
+        streams: () => repair.streams,
         limits: repair.limits,
         participant: repair.participant.bind(repair),
       }

@@ -417,7 +417,7 @@ describe('http: files', () => {
       })
       expect((await ask(cluster, 'DELETE', path)).status).toBe(204)
       expect((await ask(cluster, 'HEAD', path)).status).toBe(404)
-      expect(await keysIn(cluster)).toBe(1)
+      expect(await keysIn(cluster)).toBe(0)
     })
   })
 
@@ -469,7 +469,7 @@ describe('http: files', () => {
       wire.destroy()
       await cluster.advance(5_000)
       expect(linesOf(await ask(cluster, 'GET', '/v1/files'))).toEqual([])
-      expect(await keysIn(cluster)).toBe(1)
+      expect(await keysIn(cluster)).toBe(0)
     })
   })
 
