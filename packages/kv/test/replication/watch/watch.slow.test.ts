@@ -88,8 +88,7 @@ describe('watch', () => {
       await cluster.run(client.del('a1'))
       expect(await ready.until(3)).toEqual([['a1', { n: 1 }], ['a1', 'x'], ['a1']])
       expect(cluster.simulation.nowMs - beforeMs).toBeLessThan(100)
-      expect(ready.events[0]).toMatchObject({ stamp: receipt.stamp, place: expect.any(String) })
-      expect(ready.events[0]!.cursor).toBe(ready.events[0]!.place)
+      expect(ready.events[0]).toMatchObject({ stamp: receipt.stamp, cursor: expect.any(String) })
       expect(ready.events[1]).toMatchObject({ expiresAtMs: expect.any(Number) })
       await cluster.advance(20_000)
       expect(ready.events).toHaveLength(3)
@@ -249,7 +248,7 @@ describe('watch', () => {
       await cluster.run(client.set('a2', 2))
       await cluster.run(client.set('a3', 3))
       const other = await connectClient(cluster, { name: 'other' })
-      const from = first.events[0]!.place
+      const from = first.events[0]!.cursor
       const second = await Told.of(cluster, other, { prefix: 'a', from })
       const short = (await second.until(2)).slice(-2)
       expect(short).toEqual([
