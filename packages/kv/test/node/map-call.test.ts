@@ -39,7 +39,7 @@ test('map: no schemes and no keyspaces: a client gets format 1', () => {
 })
 
 test('map: a client that knows datacenters: gets everything, but of large tables its own', () => {
-  const params = { knowsDatacenters: true, datacenters: ['west'] }
+  const params = { knowsDatacenters: true, datacenters: ['west'] } as const
   const answer = mapForClient(spread, 'east', params) as FullMapAnswer
   expect(answer).toMatchObject({
     tables,

@@ -130,7 +130,7 @@ describe('damaged partitions', () => {
         // index stands before a part that hides nothing.
         const isHarmless = (i: number) => !ALL_KEYS.some((key) => parts[i]?.hides(key) ?? true)
         const some = parts.filter(
-          (_, i) => i % 4 === 0 || i >= parts.length - 2 || (level > 0 && isHarmless(i + 1)),
+          (_, i) => i % 4 === 0 || i >= parts.length - 2 || (format === 2 && isHarmless(i + 1)),
         )
         for (const { from, to, hides } of some) {
           const disk = world.disk.copy()
