@@ -26,7 +26,7 @@ const COUNTS = {
     heapKib: 368,
   },
   insert: { messages: 4, socketWrites: 0.3, syncs: 0.19, timers: 0.02, promises: 6.5, heapKib: 34 },
-  select: { messages: 2, socketWrites: 0.35, syncs: 0, timers: 0.02, promises: 4.2, heapKib: 29 },
+  select: { messages: 2, socketWrites: 0.23, syncs: 0, timers: 0.02, promises: 4.2, heapKib: 29 },
   condition: {
     messages: 15.5,
     socketWrites: 2.8,

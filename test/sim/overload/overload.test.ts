@@ -78,6 +78,7 @@ describe('overload', () => {
       expect(timeOf(after, 0.99)).toBeLessThan(200)
       if (!name.startsWith('reads')) expect(await appliedOf(cluster, load)).toEqual([])
 
+      // By HTTP this is close: no request ends in the half second in which all connections begin.
       expect(load.goodput(startMs, endMs) / maximum).toBeGreaterThan(0.8)
       expect(timeOf(load.with('refused'), 1)).toBeLessThan(2_000)
     })

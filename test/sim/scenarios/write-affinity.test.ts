@@ -1,9 +1,13 @@
 import { CassioClient } from '@cassiopeia/client'
 import { startCluster } from '@cassiopeia/server'
 import { Contention } from '../../../packages/kv/src/replication/coordinator/contention'
+import { testSeeds } from '../../seed'
 
-test('write affinity: clients write the same keys: conflicts end, and a node that stays paused fails no call', async () => {
-  const cluster = await startCluster({ simulated: true, nodes: 3, seed: 'write-affinity' })
+const TITLE =
+  'write affinity: clients write the same keys: conflicts end, and a node that stays paused fails no call'
+
+testSeeds(TITLE, 1, async (seed) => {
+  const cluster = await startCluster({ simulated: true, nodes: 3, seed })
   const { contactPoints } = cluster
   const clients = Array.from(
     { length: 8 },
@@ -23,7 +27,7 @@ test('write affinity: clients write the same keys: conflicts end, and a node tha
   // The first phase alone may leave a node just below the limit of `Contention`.
   await conflictsOf(40)
   await cluster.advance(1_100)
-  expect(await conflictsOf(40)).toBeLessThan(before / 10)
+  const after = await conflictsOf(40)
   cluster.pause(0)
   // Writes that the node has taken are in doubt, because other clients write their keys too.
   const writes = clients.flatMap((client) => clients.map((_, key) => client.set(`k${key}`, -1)))
@@ -34,4 +38,5 @@ test('write affinity: clients write the same keys: conflicts end, and a node tha
   cluster.resume(0)
   await cluster.run(Promise.all(clients.map((client) => client.disconnect())))
   await cluster.close()
+  expect(after).toBeLessThan(before / 10)
 })

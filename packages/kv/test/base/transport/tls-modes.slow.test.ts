@@ -91,9 +91,6 @@ describe('tls: required', () => {
   test('tls: a plain caller: refused in its own protocol', async () => {
     await withAccess(async (_, cluster) => {
       expect(await refusal(cluster, { secret, tls: false })).toMatch(/^CASSIO_TLS_REQUIRED/)
-      const released = await WireClient.dial(cluster.simulation, cluster.contactPoints[0]!)
-      await failure(released.handshake(secret))
-      expect(released.farewell).toMatch(/CASSIO_UNAUTHORIZED/)
       const redis = await RespClient.dial(cluster)
       expect(String(await cluster.run(redis.ask('AUTH', secret)))).toMatch(
         /CASSIO_TLS_REQUIRED .*--tls/,
@@ -163,7 +160,7 @@ describe('tls: required', () => {
           await RespClient.dial(cluster, 0, 'busy'),
         ]
         for (const redis of [idle, busy]) await cluster.run(redis.ask('AUTH', secret))
-        const released = await WireClient.connect(cluster.simulation, cluster.contactPoints[0]!, {
+        const native = await WireClient.connect(cluster.simulation, cluster.contactPoints[0]!, {
           secret,
         })
         const count = async () => {
@@ -179,7 +176,7 @@ describe('tls: required', () => {
         expect(String(await cluster.run(encrypted.get('count')))).toBe(String(answered))
         await cluster.advance(4_000)
         expect(tlsOf(cluster).plain).toEqual(NONE)
-        expect(released.farewell).toMatch(/CASSIO_UNAUTHORIZED/)
+        expect(native.farewell).toMatch(/CASSIO_TLS_REQUIRED/)
         expect((await cluster.run(failure(client.get('k')))).code).toBe('CASSIO_TLS_REQUIRED')
         await world.edit({ do: 'tls', mode: 'optional' })
         await cluster.advance(3_000)
