@@ -125,7 +125,7 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
   {
     file: 'packages/tables/test/cql/drained-node.slow.test.ts',
     test: 'drain: clients of all protocols write: no request fails',
-    seed: 14,
+    seed: 48,
     symptom: /Array \[\s+\+ +"CQL: CqlConnectionError: [^"]*it has hung up",\s+\+ \]/,
     cause:
       'A stopping node closes a CQL connection after 20 ms of silence. A driver that ignores the ' +
