@@ -146,6 +146,11 @@ export interface ClusterMap {
   readonly versions: Uint32Array
   /** The last epoch that changed a replication factor or scheme. Needs feature level 2. */
   readonly factorEpoch?: number
+  /**
+   * Identifies the last change by which the cluster may have lost acknowledged writes. Maps below
+   * feature level 10 record no losses, so the rise to that level counts as such a change.
+   */
+  readonly lossMark?: string
   /** The target from before the current change of members. Absent once all data has moved. */
   readonly before?: TargetPlacement
   /** The users and the TLS mode. Absent until the first user is added, or TLS is required. */
@@ -182,6 +187,8 @@ export interface MapChange {
   readonly cqlSchema?: CqlSchemaField
   /** 0 removes the field. */
   readonly removeDeadAfterMs?: number
+  /** Set if the change may lose acknowledged writes. The map then gets a new `lossMark`. */
+  readonly isLoss?: boolean
   /** Has no effect if the map already has a higher feature level. */
   readonly featureLevel?: number
   /** New replicas of partitions. Each of these partitions gets a new version. */
@@ -219,7 +226,9 @@ export function unchangedMap(founding: FoundingMap): ClusterMap {
 export function encodeMapForClients(map: ClusterMap): Buffer {
   const { clusterId, epoch, members, replicationFactor, partitionBits, placement } = map
   const level = map.featureLevel === undefined ? {} : { featureLevel: map.featureLevel }
-  return pack({ clusterId, epoch, members, replicationFactor, partitionBits, placement, ...level })
+  // A former member asks as a client whether it may delete its data.
+  const later = { ...level, ...(map.lossMark !== undefined && { lossMark: map.lossMark }) }
+  return pack({ clusterId, epoch, members, replicationFactor, partitionBits, placement, ...later })
 }
 
 /**
@@ -276,7 +285,7 @@ export function decodeClusterMap(bytes: Buffer): ClusterMap {
   const hasLevel = format === 4 || (format === undefined && featureLevel !== undefined)
   const level = hasLevel ? { featureLevel: parseLevel(featureLevel) } : {}
   const founding = { clusterId, epoch, partitionBits, ...parseTarget(map), ...level }
-  if (format === undefined) return unchangedMap(founding)
+  if (format === undefined) return { ...unchangedMap(founding), ...parseLossMark(map) }
   if (format !== 2 && format !== 3 && format !== 4) throw laterFormat(format)
   const hasAccess = format === 3 || (format === 4 && map.access !== undefined)
   if (!isStringArray(map.seats)) throw invalidField('seats')
@@ -292,6 +301,7 @@ export function decodeClusterMap(bytes: Buffer): ClusterMap {
     ...parseCreated(map),
     ...parseFreedNames(map),
     ...parseFactorEpoch(map),
+    ...parseLossMark(map),
     ...(map.before === undefined
       ? {}
       : { before: parseTarget(map.before as Fields<TargetPlacement>) }),
@@ -344,6 +354,7 @@ export function decodeMapChange(bytes: Buffer, map: ClusterMap): MapChange {
     ...parseFiles(change!),
     ...parseCqlSchema(change!),
     ...parseRemoveDeadAfter(change!),
+    ...(change!.isLoss === true && { isLoss: true }),
     ...(featureLevel === undefined ? {} : { featureLevel: parseLevel(featureLevel) }),
   }
 }
@@ -468,6 +479,12 @@ function parseFactorEpoch({ factorEpoch }: Fields<ClusterMap>): Pick<ClusterMap,
   if (factorEpoch === undefined) return {}
   if (!isIntegerIn(factorEpoch, 1, EPOCH_MAX)) throw invalidField('factorEpoch')
   return { factorEpoch: factorEpoch as number }
+}
+
+function parseLossMark({ lossMark }: Fields<ClusterMap>): Pick<ClusterMap, 'lossMark'> {
+  if (lossMark === undefined) return {}
+  if (typeof lossMark !== 'string') throw invalidField('lossMark')
+  return { lossMark }
 }
 
 function parseLevel(level: unknown): number {

@@ -1,4 +1,10 @@
-import { type ClusterMap, type ReplicaRow, replicaBits } from '@cassiopeia/protocol'
+import {
+  type ClusterMap,
+  FeatureLevel,
+  featureLevelOf,
+  type ReplicaRow,
+  replicaBits,
+} from '@cassiopeia/protocol'
 import { placementTableOf } from '../topology/goal-rows'
 import { allRows } from '../topology/map-change'
 import { hasLostQuorum } from './plan/losses'
@@ -17,13 +23,16 @@ import { majoritiesOf, nextHolders, replicasOf } from './rebalance/row-moves'
  *    They may have lost their disks too, so the node also waits until the cluster has rebuilt the
  *    partitions from them.
  *
+ * In case 2, the replicas that have left since that map count as members if the cluster has accepted
+ * no loss since: see `hasLostNothingSince`. Each of them has then handed its data over, or was
+ * removed while the other replicas intersected every quorum. The planner refuses any other removal.
+ *
  * The node may also delete its data if its whole datacenter was given up, as by `--lost`, and each
  * of its partitions survives in another datacenter. The operator has then accepted losing the last
  * writes.
  *
  * Otherwise the cluster may have gone on by `--accept-loss` or `--recover`, and the node may hold
- * the only copy of some writes. The map does not record whether that happened, so the data is kept.
- * Pure.
+ * the only copy of some writes. So the data is kept. Pure.
  */
 export type Verdict =
   | { readonly do: 'erase' }
@@ -41,7 +50,10 @@ export interface FormerMember {
 
 /** The cluster's current state, as its Raft leader reports it. */
 export interface ClusterNow {
-  readonly map: Pick<ClusterMap, 'clusterId' | 'epoch' | 'members' | 'placement' | 'tables'>
+  readonly map: Pick<
+    ClusterMap,
+    'clusterId' | 'epoch' | 'members' | 'placement' | 'tables' | 'lossMark'
+  >
   readonly isMoving: boolean
 }
 
@@ -50,14 +62,14 @@ export function judgeDeparture(own: FormerMember, { map, isMoving }: ClusterNow)
     const reason = `it belongs to cluster ${own.map.clusterId}, and --join names ${map.clusterId}`
     return { do: 'refuse', reason }
   }
-  const members = new Set(map.members.map(({ id }) => id))
-  if (members.has(own.nodeId)) return { do: 'stay' }
+  if (map.members.some(({ id }) => id === own.nodeId)) return { do: 'stay' }
   // A map this old may be from before this node joined, so it proves no removal.
   if (map.epoch <= own.map.epoch) {
     return { do: 'wait', reason: `the cluster answers with the old epoch ${map.epoch}` }
   }
   if (own.hasHandedOver) return { do: 'erase' }
-  const partitions = partitionsAtRisk(own, members)
+  const { members } = hasLostNothingSince(own.map, map) ? own.map : map
+  const partitions = partitionsAtRisk(own, new Set(members.map(({ id }) => id)))
   if (partitions > 0) {
     const reason =
       `it may hold the only copy of writes in ${partitions} of ${own.map.versions.length} ` +
@@ -77,11 +89,16 @@ export function holdsNothing(map: ClusterMap, nodeId: string): boolean {
   return ![...allRows(map).values()].some((row) => replicasOf(row).includes(seat))
 }
 
+/** A map below the feature level of the mark proves nothing, since losses left no trace then. */
+function hasLostNothingSince(then: ClusterMap, now: ClusterNow['map']): boolean {
+  return featureLevelOf(then) >= FeatureLevel.lossMark && then.lossMark === now.lossMark
+}
+
 /** Counts the node's partitions in which a quorum may consist of former members alone. */
 function partitionsAtRisk({ map, nodeId }: FormerMember, members: ReadonlySet<string>): number {
   const ownSeat = map.seats.indexOf(nodeId)
   const sites = datacentersBySeat(map)
-  const isGone = (seat: number) => !members.has(map.seats[seat]!)
+  const isGone = (seat: number) => seat === ownSeat || !members.has(map.seats[seat]!)
   let count = 0
   for (const row of allRows(map).values()) {
     const replicas = replicasOf(row)

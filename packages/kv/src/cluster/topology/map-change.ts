@@ -59,6 +59,9 @@ export function applyChange(map: ClusterMap, change: MapChange, isDraft = false)
   const featureLevel = Math.max(featureLevelOf(map), featureLevelOf(change))
   const isRecorded = featureLevel >= FeatureLevel.factorEpoch
   const factorEpoch = isRecorded && changesFactor(map, change) ? epoch : map.factorEpoch
+  const voters = change.voters ?? map.voters
+  const mayHaveLost = change.isLoss === true || featureLevelOf(map) < FeatureLevel.lossMark
+  const lossMark = mayHaveLost ? newLossMark({ epoch, voters, featureLevel }) : map.lossMark
   return {
     clusterId: map.clusterId,
     epoch,
@@ -70,11 +73,12 @@ export function applyChange(map: ClusterMap, change: MapChange, isDraft = false)
     ...(keyspacesCreated ? { keyspacesCreated } : {}),
     ...(freedNames.length > 0 ? { freedNames } : {}),
     seats,
-    voters: change.voters ?? map.voters,
+    voters,
     removed,
     rows,
     versions,
     ...(factorEpoch ? { factorEpoch } : {}),
+    ...(lossMark ? { lossMark } : {}),
     ...(before ? { before } : {}),
     ...(access ? { access } : {}),
     ...(files ? { files } : {}),
@@ -99,7 +103,7 @@ const SKIPPED_KEYSPACES = 10_000
  * than the changes made here. So the removed members and `factorEpoch` (when a factor or scheme
  * last changed) also get the new epoch. The counters of keyspaces and of the CQL schema skip
  * numbers too, so that no new keyspace or table inherits the cells or the tokens of one that only
- * the lost voters knew. Pure.
+ * the lost voters knew. The change counts as a loss, since they may have accepted one. Pure.
  */
 export function afterLostVoters(map: ClusterMap, change: MapChange): ClusterMap {
   const next = applyChange(map, change)
@@ -107,6 +111,7 @@ export function afterLostVoters(map: ClusterMap, change: MapChange): ClusterMap 
   const removed = next.removed.map((node) => (node.epoch > map.epoch ? { ...node, epoch } : node))
   const recordsFactors = featureLevelOf(next) >= FeatureLevel.factorEpoch
   const hasKeyspaces = featureLevelOf(next) >= FeatureLevel.keyspaces
+  const lossMark = newLossMark({ ...next, epoch })
   const cqlSchema = next.cqlSchema && {
     ...next.cqlSchema,
     lastNumber: next.cqlSchema.lastNumber + SKIPPED_CQL_NUMBERS,
@@ -116,9 +121,21 @@ export function afterLostVoters(map: ClusterMap, change: MapChange): ClusterMap 
     epoch,
     removed,
     ...(recordsFactors && { factorEpoch: epoch }),
+    ...(lossMark && { lossMark }),
     ...(hasKeyspaces && { keyspacesCreated: (next.keyspacesCreated ?? 0) + SKIPPED_KEYSPACES }),
     ...(cqlSchema && { cqlSchema }),
   }
+}
+
+/**
+ * The mark names a voter besides the epoch. If `--recover` was used on both sides of a cut network,
+ * the two sides have the same epochs, but different voters.
+ */
+function newLossMark(
+  map: Pick<ClusterMap, 'epoch' | 'voters' | 'featureLevel'>,
+): string | undefined {
+  if (featureLevelOf(map) < FeatureLevel.lossMark) return undefined
+  return `${map.epoch}/${map.voters[0] ?? ''}`
 }
 
 const GOAL_FIELDS = ['placement', 'replicationFactor', 'scheme', 'tables', 'keyspaces'] as const
