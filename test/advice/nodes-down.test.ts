@@ -38,6 +38,21 @@ Operator.test('a node is lost: it replaces itself', {}, async (operator) => {
   await operator.startWith(2, `${operator.joinFlag} --add`)
 })
 
+Operator.test(
+  'a node had started without its disk: that member is removed',
+  {},
+  async (operator) => {
+    operator.kill(2)
+    await operator.start(operator.addMachine(operator.joinFlag, addressOf(2)))
+    await operator.untilJoined(3)
+    operator.kill(3)
+    await operator.start(2)
+    await operator.status('node-down', 'no share')
+    const [id] = operator.heed('Remove that member: cassio members --remove …')
+    await operator.type(`cassio members --remove ${id}`)
+  },
+)
+
 Operator.test('most nodes are down: they are started', {}, async (operator) => {
   operator.kill(1, 2)
   await operator.status('no-quorum', addressOf(2))

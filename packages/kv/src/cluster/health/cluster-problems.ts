@@ -11,6 +11,8 @@ import type { SilentDatacenters } from './silent-datacenters'
 export interface SeenMember {
   /** Present if another member has the same address, which then does not name this one. */
   readonly shortId?: string | undefined
+  /** Whether it has no share, and another member answers at its address. */
+  readonly isLeftOver?: boolean
   readonly address: string
   readonly isAlive: boolean
   readonly isConnected: boolean
@@ -106,9 +108,17 @@ function adviceOn({ names, command }: SilentDatacenters): string {
 }
 
 function nodeDown(
-  { address, isConnected, lane, shortId }: SeenMember,
+  { address, isConnected, lane, shortId, isLeftOver }: SeenMember,
   silence?: SilentDatacenters,
 ): Finding {
+  if (isLeftOver) {
+    return {
+      kind: 'node-down',
+      node: address,
+      message: `member ${shortId} has no share of the data, and another node answers at its address`,
+      advice: `Remove that member: cassio members --remove ${shortId}`,
+    }
+  }
   if (lane !== undefined) {
     return {
       kind: 'node-down',

@@ -121,9 +121,11 @@ export class NodeHealth {
       const member = view.memberAt(seat)!
       const isTwin = (other: typeof member) =>
         other.id !== member.id && other.address === member.address
+      const twins = view.isLive(seat) ? [] : view.map.members.filter(isTwin)
       return {
-        shortId:
-          !view.isLive(seat) && view.map.members.some(isTwin) ? member.id.slice(0, 8) : undefined,
+        shortId: twins.length > 0 ? member.id.slice(0, 8) : undefined,
+        isLeftOver:
+          member.phase === 'joined' && twins.some(({ id }) => view.isLive(view.seatOf(id))),
         address: view.addressOf(seat),
         isAlive: view.isLive(seat),
         isConnected: isSelf || peer?.isUsable === true,

@@ -112,7 +112,7 @@ describe('feature level in the map', () => {
       // A member that asks again is judged like a newcomer.
       for (const name of ['a', 'd']) {
         const who = { ...makeMember(name), featureLevelMax: featureLevelMax as number }
-        const join = () => joinedMap(mapAt(level), who, () => false)
+        const join = () => joinedMap(mapAt(level), who, () => undefined)
         if (refusal === undefined) expect(join).not.toThrow()
         else expect(join).toThrow(refusal.replace('NAME', name))
       }

@@ -60,12 +60,11 @@ async function beginReplacement(cluster: SimulatedCluster, index: number): Promi
 
 deepTest('autopilot: most members are dead nodes without data: a new node gets its share', () =>
   withCluster({ nodes: 3, node, tuning }, async (cluster) => {
-    await cluster.run(cluster.startNewcomer(ADD))
     for (let crash = 0; crash < 5; crash += 1) {
-      wipe(cluster, 3)
-      await cluster.run(cluster.restart(3, ADD))
+      cluster.kill(await cluster.run(cluster.startNewcomer(ADD)))
     }
-    await untilRoles(cluster, '1 2 3 4 4j 4j 4j 4j 4j')
+    await cluster.run(cluster.startNewcomer(ADD))
+    await untilRoles(cluster, '1 2 3 4j 5j 6j 7j 8j 9')
   }),
 )
 
@@ -237,7 +236,7 @@ deepTest('members: a dead member had the same address: the address means the run
     await expect(cluster.run(addition)).rejects.toThrow('has its share already')
     const { members, problems } = cluster.node(0).reports.status()
     const { id } = members.find(({ state }) => state !== 'alive')!
-    expect(JSON.stringify(problems)).toContain(`--replace ${id.slice(0, 8)}=NEW`)
+    expect(JSON.stringify(problems)).toContain(`--remove ${id.slice(0, 8)}`)
     const hosts = hostsOf(cluster.node(0).coordinator.shared.view!, 'lanes')
     expect(hosts.map(({ isLive }) => isLive)).toEqual([true, true, true])
   }),
