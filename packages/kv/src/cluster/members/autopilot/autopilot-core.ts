@@ -94,7 +94,7 @@ export class AutopilotCore {
     const ready = asking.filter(({ lacksLanes }) => !lacksLanes)
     this.deadMs = carryOver(this.deadMs, dead, (ms) => (ms === undefined ? 0 : ms + passedMs))
     this.readyMs = carryOver(this.readyMs, ready, (ms) => ms ?? nowMs)
-    const shares = this.shares(machines, asking, facts)
+    const shares = this.shares(map, machines, asking, facts)
     // A successor that cannot get the replicas must not keep the others from restoring them.
     const isTaken = ({ address }: Machine) =>
       shares.some(
@@ -136,7 +136,7 @@ export class AutopilotCore {
   }
 
   /** Says why only an operator may give this machine a share; undefined if the cluster may. */
-  whyNoShare(machine: Machine, machines: readonly Machine[]): string | undefined {
+  whyNoShare(machine: Machine, machines: readonly Machine[], map: ClusterMap): string | undefined {
     if (hasData(machine)) return undefined
     const { address, datacenter, rack } = machine
     const old = predecessorOf(machine, machines)
@@ -152,8 +152,18 @@ export class AutopilotCore {
       const override = old.datacenter === datacenter ? `. To override: ${command}` : ''
       return `it is in ${is}, and the member was in ${was}. ${advice}${override}`
     }
-    if (machines.some((each) => hasData(each) && each.datacenter === datacenter)) return undefined
-    return `${datacenter} has no replicas yet: cassio members --add ${datacenter} --rf ${datacenter}=N`
+    if (!machines.some((each) => hasData(each) && each.datacenter === datacenter)) {
+      return `${datacenter} has no replicas yet: cassio members --add ${datacenter} --rf ${datacenter}=N`
+    }
+    const { others, factor } = siteOf(machine, machines, map)
+    const racks = new Set(others.filter(hasData).map((each) => each.rack))
+    // With fewer machines than replicas, each one holds all partitions in any rack.
+    const isTooSmall = others.filter(hasData).length < factor
+    if (racks.has(rack) || racks.size >= factor || isTooSmall) return undefined
+    return (
+      `its rack ${rack} is new, and would get a replica of every partition. ` +
+      `Start it empty with --rack ${[...racks].sort().join(' or ')}. To override: ${command}`
+    )
   }
 
   /** Says why this machine must stay although there is no outage; undefined if it may go. */
@@ -168,17 +178,14 @@ export class AutopilotCore {
     if (damaged !== undefined)
       return `${damaged.address} has damaged data, and may need its replicas`
     if (machine.role !== 'normal') return undefined
-    const site = map.scheme && machine.datacenter
-    const others = machines.filter(
-      (each) => each !== machine && each.role === 'normal' && (!site || each.datacenter === site),
-    )
-    const racks = new Set(others.map(({ rack }) => rack))
-    const factor = Math.max(...replicationsOf(map).map((each) => factorIn(each, site)))
+    const { others, factor } = siteOf(machine, machines, map)
+    const racks = new Set(others.filter(({ role }) => role === 'normal').map(({ rack }) => rack))
     if (racks.has(machine.rack) || racks.size >= factor) return undefined
     return `it is the last node of rack ${machine.rack}, so replicas would share a rack: add a node there`
   }
 
   private shares(
+    map: ClusterMap,
     machines: readonly Machine[],
     asking: readonly Machine[],
     facts: AutopilotFacts,
@@ -191,7 +198,7 @@ export class AutopilotCore {
       const isHeir = machine.lostLanes.length > 0 || predecessorOf(machine, machines) !== undefined
       // New lanes of a machine with data are left to the operator, who may be restarting all nodes.
       if (hasData(machine) && (!isHeir || machine.role === 'draining')) continue
-      const refusal = this.whyNoShare(machine, machines)
+      const refusal = this.whyNoShare(machine, machines, map)
       const isStarting = refusal === undefined && (isAwaited(machine) || machine.lacksLanes)
       const obstacle = isStarting ? STARTING : refusal
       areMoreComing ||= isStarting && !isHeir
@@ -282,6 +289,19 @@ function machinesIn({ members }: ClusterMap, facts: AutopilotFacts): Machine[] {
       isHeld: lanes.some(({ isHeld }) => isHeld),
     }
   })
+}
+
+/** The other machines in a machine's placement table, and the largest factor that uses the table. */
+function siteOf(
+  machine: Machine,
+  machines: readonly Machine[],
+  map: ClusterMap,
+): { readonly others: readonly Machine[]; readonly factor: number } {
+  const site = map.scheme && machine.datacenter
+  return {
+    others: machines.filter((each) => each !== machine && (!site || each.datacenter === site)),
+    factor: Math.max(...replicationsOf(map).map((each) => factorIn(each, site))),
+  }
 }
 
 function hasData({ role }: Machine): boolean {

@@ -1,4 +1,4 @@
-import type { ClusterMap, ClusterMember } from '@cassiopeia/protocol'
+import { type ClusterMap, type ClusterMember, schemeOf } from '@cassiopeia/protocol'
 import { AutopilotCore } from '../../../../src/cluster/members/autopilot/autopilot-core'
 import { foundMap, makeMember } from '../support'
 
@@ -77,6 +77,7 @@ const FOUR = 'a b c d'
 const SEVEN = 'a b c d e f g'
 const RACKS = 'a/east/1 b/east/1 c/east/2 d/east/2 e/east/3 f/east/3 g/east/3'
 const SITES = `${SEVEN} h/west/r i/west/r`
+const BY_SITE = { scheme: schemeOf({ east: 3, west: 1 }, ['east']) }
 const OFF = { removeDeadAfterMs: 0 }
 const RESTORING = { rows: new Map([[0, { holders: [0, 1, 99], factor: 3 }]]) }
 
@@ -106,6 +107,20 @@ test.each<[string, string, Period[], unknown[]]>([
   ['a machine with data has more cores', 'a d0 d1+', [{ s: 30 }], []],
   ['an operator has held the node', 'a d+!', [{ s: 30 }], [no('add d:1: .* --add d:1$')]],
   ['its datacenter is new', 'a d+/west/r', [{ s: 30 }], [no('add d:1: .* --rf west=N')]],
+  [
+    'its rack is new, and there are fewer racks than replicas',
+    'a b c/east/s d+/east/t e+',
+    [{ s: 30 }],
+    ['add:e in 0', no('add d:1: its rack t is new.* --rack r or s. To override: .* --add d:1$')],
+  ],
+  ['its rack is one more than needed', `${RACKS} h+`, [{ s: 10 }], ['add:h in 0']],
+  ['its rack is new, and all nodes hold everything', 'a b d+/east/t', [{ s: 10 }], ['add:d in 0']],
+  [
+    'only another datacenter has its rack',
+    'a b c h/west/t d+/east/t',
+    [{ s: 10, map: BY_SITE }],
+    [no('add d:1: its rack')],
+  ],
   ['a node returns empty', "a b c c'+", [{ s: 10, down: 'c' }], ["replace:old:c,by:c' in 0"]],
   [
     'two nodes return empty',

@@ -137,6 +137,44 @@ test('autopilot: a node dies, and returns with --rejoin --add: removed, then add
     expect(await removeAfter(cluster, null)).not.toHaveProperty('removeDeadAfterMs')
   }))
 
+test('autopilot: a removed node returns after another was replaced: it gets a share', () =>
+  withNodes(4, async (cluster) => {
+    const { nodeId } = cluster.node(3)
+    cluster.kill(3)
+    await cluster.run(cluster.members.change({ remove: [nodeId] }))
+    await until(cluster, () => !mapOf(cluster).voters.includes(nodeId))
+    // Node 2 returns empty twice, and its first successor dies before it has a share.
+    for (const roles of [/joined/, /^normal$/]) {
+      cluster.kill(2)
+      cluster.machine(2).disk.wipe()
+      await cluster.run(cluster.restart(2, { ...ADD, join: [cluster.contactPoints[0]!] }))
+      await until(cluster, () => roles.test(rolesAt(cluster, 2)))
+    }
+    await untilRoles(cluster, 2, 'normal')
+    const again = { ...AGAIN, join: [cluster.contactPoints[0]!] }
+    await cluster.run(cluster.restart(3, again))
+    await until(cluster, () => !cluster.isRunning(3))
+    await cluster.advance(1_000)
+    await cluster.run(cluster.restart(3, again))
+    await untilRoles(cluster, 3, 'normal')
+  }))
+
+test('autopilot: --rack was forgotten: the node gets its share once it starts as advised', () =>
+  withNodes(
+    3,
+    async (cluster) => {
+      await cluster.run(cluster.startNewcomer({ ...ADD, rack: 'rack1' }))
+      await untilObstacle(cluster, /rack rack1 is new.* Start it empty with --rack a\./)
+      await cluster.advance(5_000)
+      expect(rolesAt(cluster, 3)).toBe('joined')
+      cluster.kill(3)
+      cluster.machine(3).disk.wipe()
+      await cluster.run(cluster.restart(3, { ...ADD, rack: 'a' }))
+      await untilRoles(cluster, 3, 'normal')
+    },
+    { rack: 'a' },
+  ))
+
 deepTest.each([
   [1, /acknowledged writes may be lost/],
   [4, /RF 4 needs 4 nodes/],
