@@ -1,6 +1,6 @@
 /**
- * The disk space of data, and what it costs. One node is filled with JSON, and another with
- * random values. Then a time series, in which every value expires, is written to one node and to
+ * The disk space of data, and what it costs. A node is filled with each kind of value in
+ * `sample-values.js`. Then a time series, in which every value expires, is written to one node and to
  * three. Nothing is compacted by hand.
  *
  *   npm run bench -- disk-space [--memtables 3,6,12,25,50] [--repository DIRECTORY]... [--small]
@@ -14,13 +14,15 @@ const { readFileSync } = require('node:fs')
 const { tmpdir } = require('node:os')
 const { join, resolve } = require('node:path')
 const { setTimeout: sleep } = require('node:timers/promises')
+const { isDeepStrictEqual } = require('node:util')
 const { CassioClient } = require('../../packages/client')
 const { CHOICES } = require('../common/keys')
 const { describeMachine } = require('../common/machine')
 const { number, table } = require('../common/markdown')
 const { NodeProcess } = require('../common/node-process')
-const { jsonOf, keyOf, noiseOf } = require('../common/orders')
+const { keyOf } = require('../common/orders')
 const { fail, printReport, readFlags } = require('../common/report')
+const { SAMPLE_VALUES, sizeOf } = require('../common/sample-values')
 
 const flags = readFlags({
   memtables: { type: 'string' },
@@ -39,10 +41,8 @@ const SERIES = flags.small
   ? { perSecond: 1_000, ttlMs: 500, writeMs: 1_000 }
   : { perSecond: 4_000, ttlMs: 12_000, writeMs: 48_000 }
 
-const VALUES = {
-  JSON: (index) => Buffer.from(jsonOf(index)),
-  random: (index) => noiseOf(index, 180),
-}
+const [ORDERS, JSON_TEXT, RANDOM] = ['orders as objects', 'short JSON text', 'random bytes']
+const KINDS = flags.small ? [ORDERS, RANDOM] : Object.keys(SAMPLE_VALUES)
 
 function withNodes(count, repository, more, use) {
   return NodeProcess.use(count, { flags: [...NODE_FLAGS, ...more], repository }, async (nodes) => {
@@ -69,9 +69,9 @@ class Writer {
 
   write(count) {
     const writes = Array.from({ length: count }, () => {
-      const [key, value] = [keyOf(this.keys), VALUES[this.kind](this.keys)]
+      const [key, value] = [keyOf(this.keys), SAMPLE_VALUES[this.kind](this.keys)]
       this.keys += 1
-      this.bytes += key.length + value.length
+      this.bytes += key.length + sizeOf(value)
       return this.client.set(key, value, { ttlMs: this.ttlMs })
     })
     return Promise.all(writes)
@@ -123,7 +123,8 @@ function grow(repository, kind, memtables) {
 async function read(node, { client, kind, keys }) {
   const get = async (index) => {
     const value = await client.get(keyOf(index))
-    if (!value?.equals(VALUES[kind](index))) throw new Error(`${keyOf(index)} has a wrong value`)
+    const isRight = isDeepStrictEqual(value, SAMPLE_VALUES[kind](index))
+    if (!isRight) throw new Error(`${keyOf(index)} has a wrong value`)
   }
   const gets = async (seed) => {
     const picks = [...CHOICES.uniform(GETS, keys, seed)]
@@ -158,18 +159,20 @@ function series(repository, kind, count) {
 }
 
 async function measure(repository) {
-  const json = await grow(repository, 'JSON', sizes)
-  const random = await grow(repository, 'random', sizes.slice(-1))
+  const filled = {}
+  for (const kind of KINDS) {
+    filled[kind] = await grow(repository, kind, kind === ORDERS ? sizes : sizes.slice(-1))
+  }
   // These mostly wait, and only bytes are counted.
   const [one, three, noise] = await Promise.all([
-    series(repository, 'JSON', 1),
-    series(repository, 'JSON', 3),
-    series(repository, 'random', 1),
+    series(repository, JSON_TEXT, 1),
+    series(repository, JSON_TEXT, 3),
+    series(repository, RANDOM, 1),
   ])
   const { version } = JSON.parse(readFileSync(join(repository, 'packages/cli/package.json')))
   const name = resolve(repository) === resolve(__dirname, '../..') ? 'this version' : version
   const timeSeries = { JSON: one, 'JSON, three nodes': three, random: noise }
-  return { name, filled: { JSON: json, random }, timeSeries }
+  return { name, filled, timeSeries }
 }
 
 function markdownOf({ cpu, cores, fileSystem, node, commit, at }, results) {
@@ -177,11 +180,13 @@ function markdownOf({ cpu, cores, fileSystem, node, commit, at }, results) {
   const section = (title, rows) => table([title, ...results.map(({ name }) => name)], rowsOf(rows))
   const parts = (written) =>
     `${number(written.reduce((a, b) => a + b))} (${written.map(number).join(' + ')})`
+  const shareText = ({ quiet, peak }) => `${number(quiet)}; ${number(peak)}`
   const space = sizes.map((size, i) => [
     `${size} memtables`,
-    ({ filled }) => `${number(filled.JSON.shares[i].quiet)}; ${number(filled.JSON.shares[i].peak)}`,
+    ({ filled }) => shareText(filled[ORDERS].shares[i]),
   ])
-  const costs = Object.keys(VALUES).flatMap((kind) => [
+  const kinds = KINDS.map((kind) => [kind, ({ filled }) => shareText(filled[kind].shares.at(-1))])
+  const costs = [ORDERS, RANDOM].flatMap((kind) => [
     [`${kind}: bytes written for each`, ({ filled }) => parts(filled[kind].written)],
     [`${kind}: a SET, with its merges`, ({ filled }) => `${number(filled[kind].setMicros)} µs`],
     [`${kind}: a GET of a random key`, ({ filled }) => `${number(filled[kind].getMicros)} µs`],
@@ -196,14 +201,16 @@ function markdownOf({ cpu, cores, fileSystem, node, commit, at }, results) {
   ])
   return `# Disk space
 
-Keys and values have about 200 bytes, and a memtable 1 MiB. Bytes written are those of the commit log, flushes and merges. Times are the
+A memtable has 1 MiB, an order about 700 bytes, and other values 130 to 400. Bytes written are those of the commit log, flushes and merges. Times are the
 node's processor time. \`npm run bench -- disk-space\` repeats it.
 
 ${cpu}, ${cores} cores, ${fileSystem}, Node ${node}, ${commit}, ${at}
 
-The data directory over the size of the JSON in it: once merges are quiet; and the most while the second half was written.
+The data directory over the size of the keys and values in it, with objects counted as JSON: once merges are quiet; and the most while the second half was written.
 
-${section('data', space)}
+${section(ORDERS, space)}
+
+${section(`${sizes.at(-1)} memtables of`, kinds)}
 
 ${section(`cost at ${sizes.at(-1)} memtables`, costs)}
 

@@ -4,11 +4,11 @@ import type { BlockCompression } from '../table-info'
 /** In the mode 'deflate', a block is stored compressed if it shrinks to this share or less. */
 const SHARE_MAX = 7 / 8
 /**
- * Replaces `SHARE_MAX` in the mode 'sampled', which compresses only where that saves much. Even a
- * block of small random values shrinks to three fifths, mostly through its headers and keys. That
- * saving is not worth inflating the block for each read, which takes a third of the read's time.
+ * Replaces `SHARE_MAX` in the mode 'sampled', which compresses only where that saves much, because
+ * a cold read must inflate the block. Blocks of objects and of prose shrink to about half, so this
+ * leaves them a margin. Base64 and vectors of floats keep 0.7 or more, and stay as they are.
  */
-const SAMPLED_SHARE_MAX = 1 / 2
+const SAMPLED_SHARE_MAX = 2 / 3
 /** 'sampled' never compresses blocks above this size, as the event loop would inflate them. */
 const SAMPLED_BYTES_MAX = 64 * 1024
 /** 'sampled' begins to skip blocks after this many in a row have not shrunk enough. */

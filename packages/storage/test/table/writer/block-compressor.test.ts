@@ -26,13 +26,18 @@ describe('block compressor', () => {
   })
 
   test('block compressor: a small saving, or a large block: only deflate compresses it', () => {
-    const mostlyNoise = Buffer.from(NOISE).fill(0, 0, 1_700)
+    const mostlyNoise = Buffer.from(NOISE).fill(0, 0, 1_200)
     for (const block of [mostlyNoise, Buffer.alloc(100_000)]) {
       expect(new BlockCompressor('sampled').compress(block, 0)).toBeUndefined()
       const stored = new BlockCompressor('deflate').compress(block, 0)!
       expect(inflateBlock(stored, block.length)?.equals(block)).toBe(true)
     }
   })
+})
+
+test('block compressor: a block shrinks to 0.6, like some of objects: it is compressed', () => {
+  const block = Buffer.from(NOISE).fill(0, 0, 1_700)
+  expect(new BlockCompressor('sampled').compress(block, 0)).toBeDefined()
 })
 
 test('block compressor: a local partition: is compressed only on request', () => {
