@@ -334,10 +334,11 @@ describe('disk full: the reserve', () => {
         const client = await openClient(countingPorts(node.ports, counts), options)
         await writeUntilRefused(client, written, 20_000)
         expectDiskFull(written)
-        expect(node.disk.freeBytes()).toBeLessThan(diskReserveBytes)
+        // Merges need space for the largest value file, which has a third of the 6 MiB.
+        expect(node.disk.freeBytes()).toBeLessThan(Math.max(diskReserveBytes, 3 * MIB))
         expect(node.disk.freeBytes()).toBeGreaterThan(diskReserveBytes * 0.75)
         // Flushes and compaction may use the reserve.
-        if (reserveMib > 6) await client.store.flush()
+        await client.store.flush()
         await expectContents(client, written)
         await client.store.close()
       })

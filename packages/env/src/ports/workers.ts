@@ -50,7 +50,7 @@ export interface WorkerContext extends WorkerPorts {
    * Whether the caller no longer needs the result. A job should check this now and then, and throw.
    */
   readonly cancelled: boolean
-  /** Receives the caller's messages, in order. A job must set it before its first `await`. */
+  /** Receives the caller's messages, in order. Messages that arrive before it is set are lost. */
   onMessage?: (message: unknown) => void
 }
 

@@ -15,10 +15,19 @@ const MOVED_SHARE = 0.1
 /** A file is not compacted if less than this share of it is garbage. */
 const FILE_GARBAGE_SHARE = 0.1
 /**
- * Replaces `FILE_GARBAGE_SHARE` on a full disk. Headers count as garbage too, so with a share of 0
- * every file would be rewritten endlessly.
+ * However short of space the disk is, garbage of less than this share is not worth a rewrite, which
+ * would write 50 bytes to free one. Headers count as garbage too, so it cannot be 0.
  */
-const FILE_GARBAGE_SHARE_FULL = 0.02
+const GARBAGE_SHARE_MIN = 0.02
+
+/**
+ * The most garbage that the disk has room for, either in upper runs or in value files. The other
+ * half of the spare space is for the writes that arrive during the merge.
+ * @param dataBytes The size of the data that has to be rewritten to free the garbage.
+ */
+export function garbageBytesMax(spareBytes: number, dataBytes: number): number {
+  return Math.max(spareBytes / 2, dataBytes * GARBAGE_SHARE_MIN)
+}
 
 export interface GarbageInput {
   readonly files: readonly ValueFileInfo[]
@@ -33,6 +42,8 @@ export interface GarbageInput {
   readonly garbageBytesMin: number
   /** Whether the disk is full. Then even a little garbage is worth a merge. */
   readonly isFull: boolean
+  /** See `DiskSpaceMonitor.spareBytes`. Default: unlimited. */
+  readonly spareBytes?: number
   /** Disk space that a merge may use before it frees any. */
   readonly headroomBytes: number
 }
@@ -47,7 +58,7 @@ export function garbageBytes({ files, tables }: Pick<GarbageInput, 'files' | 'ta
 /**
  * Picks the value files to compact. The next merge moves the live values out of the picked files,
  * which can then be deleted. Files with the highest share of garbage are picked first. Picks none
- * while garbage is a small share of the data. Pure.
+ * while garbage is a small share of both the data and the free space. Pure.
  *
  * @see Rosenblum, Ousterhout, "The Design and Implementation of a Log-Structured File System", SOSP
  * 1991.
@@ -59,14 +70,16 @@ export function pickValueFiles(input: GarbageInput): ValueFileId[] {
   const live =
     tables.reduce((sum, { info }) => sum + info.bytes, 0) +
     files.reduce((sum, file) => sum + file.live, 0)
-  const threshold = isFull ? 0 : Math.max(live * GARBAGE_SHARE, garbageBytesMin)
+  const usual = Math.max(live * GARBAGE_SHARE, garbageBytesMin)
+  const fitting = garbageBytesMax(input.spareBytes ?? Number.POSITIVE_INFINITY, live)
+  const threshold = isFull ? 0 : Math.min(usual, fitting)
   if (garbage <= threshold) return []
   const unmovable = new Set([
     ...stuck,
     ...bytesUsed(tables.filter(({ damaged }) => damaged)).keys(),
   ])
   const movedMax = isFull ? headroomBytes : Math.max(live * MOVED_SHARE, garbageBytesMin / 4)
-  const liveMax = 1 - (isFull ? FILE_GARBAGE_SHARE_FULL : FILE_GARBAGE_SHARE)
+  const liveMax = 1 - (threshold < usual ? GARBAGE_SHARE_MIN : FILE_GARBAGE_SHARE)
   const picked: ValueFileId[] = []
   let left = garbage
   let moved = 0

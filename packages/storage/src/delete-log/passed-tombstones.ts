@@ -11,6 +11,8 @@ const STEP = 10_000
  */
 export class PassedTombstones {
   count = 0
+  /** The part of `count` since `notePurged`. */
+  sincePurge = 0
   private reportAt = STEP
   /** A copy of the proofs, made at the first use. It only guides the picker, so it may be stale. */
   private rule: PurgeRule | undefined
@@ -31,13 +33,21 @@ export class PassedTombstones {
 
   add(tombstones: number): void {
     this.count += tombstones
+    this.sincePurge += tombstones
     if (this.count < this.reportAt) return
     this.reportAt = this.count + this.count / 8 + STEP
     this.onGrown(this.count)
   }
 
+  /** Notes a purge job for reads. If it has removed most of its input, no full merge is needed. */
+  notePurged(share: number): void {
+    this.sincePurge = 0
+    if (share >= 1 / 2) this.reset()
+  }
+
   reset(): void {
     this.count = 0
+    this.sincePurge = 0
     this.reportAt = STEP
   }
 }

@@ -26,7 +26,7 @@ export async function runPurgeJob(job: PurgeJob, context: WorkerContext): Promis
   const output = new JobOutput(disk, job)
   const merge = new MergeIterator(openCursors(disk, job.directory, job.inputs, 'full'))
   const dataDisk = new MeteredDisk(disk)
-  const purger = new Purger(dataDisk, job.directory, job.inputs, job, job.isApplied)
+  const purger = new Purger(dataDisk, job.directory, job.inputs, job, job.isExact)
   try {
     const pacer = new JobPacer(context, dataDisk, job.bytesPerSecondMax ?? 0)
     await new PurgeMerge(job, merge, purger, output, pacer).run()

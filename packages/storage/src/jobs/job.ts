@@ -90,6 +90,11 @@ export interface MergeJob extends WritingJob {
    * that gets the outputs. Default none.
    */
   readonly keepable?: readonly number[] | undefined
+  /**
+   * Whether the job waits for a message after each `MergeProgress`. Otherwise it runs ahead while
+   * the manifest is synced, and may need much more than the space that is kept for it.
+   */
+  readonly awaitsInstalls?: boolean
   readonly nowMs: number
   /** Absent when every expired cell becomes a tombstone. */
   readonly purging?: PurgeConditions | undefined
@@ -115,10 +120,10 @@ export interface PurgeJob extends WritingJob, PurgeConditions {
   readonly type: 'purge'
   readonly inputs: readonly TableRef[]
   /**
-   * Whether a full merge has applied the inputs. Few of their tombstones then cover anything, so it
-   * pays to read a table whose filter cannot exclude a key. Default false.
+   * Whether to read a table whose filter cannot exclude a key. That pays if few of the tombstones
+   * cover anything, as after a full merge, or if they slow down reads. Default false.
    */
-  readonly isApplied?: boolean
+  readonly isExact?: boolean
   /** The limit on the bytes read from data tables per second. Default 0: no limit. */
   readonly bytesPerSecondMax?: number
 }
@@ -129,7 +134,7 @@ export interface PurgeJob extends WritingJob, PurgeConditions {
  * - according to `proofs`, all replicas have all cells of the partition up to this cell's stamp;
  * - the cell's stamp is below `memtableMinStamp`;
  * - no table in `data` may hold an older cell of the key, judging by the table's stamps and filter,
- *   and with `PurgeJob.isApplied` also by its cells.
+ *   and with `PurgeJob.isExact` also by its cells.
  */
 export interface PurgeConditions {
   /** All data tables that are not inputs of the job. */

@@ -230,7 +230,12 @@ class DataMerge {
     const purged = this.parts.purger?.take() ?? NOTHING_PURGED
     const kept = this.parts.keptTables.map(({ number }) => number)
     const progress: MergeProgress = { ...purged, tables, valueFiles, upTo, kept }
-    this.parts.context.progress(progress)
+    const { context } = this.parts
+    context.progress(progress)
+    if (this.job.awaitsInstalls !== true) return
+    await new Promise((resolve) => {
+      context.onMessage = resolve
+    })
   }
 
   private async finish(): Promise<void> {

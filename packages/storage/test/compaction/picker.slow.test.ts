@@ -268,13 +268,23 @@ const CASES: readonly Case[] = [
     picked: undefined,
   },
   {
+    name: 'upper runs within the share, which take half of the spare space',
+    given: { runs: runs(100, 10), spareBytes: 19 * MIB },
+    picked: merge([10, 20], 1, true),
+  },
+  {
+    name: 'upper runs within the share, which take less than half of the spare space',
+    given: { runs: runs(100, 10), spareBytes: 21 * MIB },
+    picked: undefined,
+  },
+  {
     name: 'upper runs within the share, on a full disk',
     given: { runs: runs(100, 10), needsSpace: true },
     picked: merge([10, 20], 1, true),
   },
   {
     name: 'an upper run that is small beside what a merge writes, on a full disk',
-    given: { runs: runs(100, 5), needsSpace: true },
+    given: { runs: runs(100, 2), needsSpace: true },
     picked: undefined,
   },
   {

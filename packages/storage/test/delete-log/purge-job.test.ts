@@ -37,10 +37,10 @@ interface Case {
   readonly filter?: false
   /** Whether a block of the table is damaged. */
   readonly isDamaged?: true
-  readonly isApplied?: true
+  readonly isExact?: true
 }
 
-const APPLIED_STAYS = { isApplied: true, goes: false } as const
+const APPLIED_STAYS = { isExact: true, goes: false } as const
 
 /** The conditions that decide on the tombstone of key 'm' with stamp 10 in partition 1. */
 const CASES: readonly Case[] = [
@@ -74,13 +74,13 @@ const CASES: readonly Case[] = [
     name: 'applied, and the filter errs',
     data: [value('a', 1, 1), value('l\u00ff', 1, 1), value('m\0', 1, 1)],
     filter: false,
-    isApplied: true,
+    isExact: true,
     goes: true,
   },
   {
     name: 'applied, and a newer cell of the key among older ones',
     data: [value('a', 1, 1), value('m', 11, 1), value('z', 1, 1)],
-    isApplied: true,
+    isExact: true,
     goes: true,
   },
   { name: 'applied, and a cell with its stamp', data: [value('m', 10, 1)], ...APPLIED_STAYS },
@@ -124,7 +124,7 @@ async function rewrittenJob(world: JobWorld): Promise<PurgeJob> {
 
 function appliedJob(world: JobWorld, inputs: TableRef[], data: TableRef[]): PurgeJob {
   const conditions = { data, proofs: 'all', memtableMinStamp: undefined } as const
-  return { ...world.writing, ...conditions, type: 'purge', inputs, isApplied: true }
+  return { ...world.writing, ...conditions, type: 'purge', inputs, isExact: true }
 }
 
 /** Calls `onRead` before each read of a table. @returns the handles of it that are open. */
@@ -171,7 +171,7 @@ describe('purge job', () => {
         data,
         proofs: given.proofs ?? 'all',
         memtableMinStamp: given.memory,
-        isApplied: given.isApplied === true,
+        isExact: given.isExact === true,
       }
       const result = await world.run<JobResult>(job)
       expect(result.purged).toBe(given.goes ? 1 : 0)
@@ -217,7 +217,7 @@ describe('purge job', () => {
           data,
           proofs: 'all',
           memtableMinStamp: undefined,
-          isApplied: seed % 2 === 0,
+          isExact: seed % 2 === 0,
         }
         const result = await world.run<JobResult>(job)
         const kept = await world.readAll(result.tables, TableKind.tombstones)
@@ -233,7 +233,7 @@ describe('purge job', () => {
         const keptNow = new Set(described(kept))
         expect(described(needed).filter((each) => !keptNow.has(each))).toEqual([])
         expect(result.purged).toBe(all.length - kept.length)
-        if (job.isApplied) expect(kept.length).toBe(needed.length)
+        if (job.isExact) expect(kept.length).toBe(needed.length)
         // Another job may keep more tombstones than necessary: those of keys with a newer cell in a
         // table that also has older cells, and those that a filter reports wrongly.
         const excusable = all.filter(({ partition, key }) =>
@@ -367,7 +367,7 @@ describe('purge job', () => {
           data,
           proofs,
           memtableMinStamp: undefined,
-          isApplied: true,
+          isExact: true,
         }
       })
       const before = world.tableFiles()

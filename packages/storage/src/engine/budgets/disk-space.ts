@@ -30,6 +30,8 @@ const KEPT_SHARE = 1 / 4
 const FLUSH_FACTOR = 2
 /** On a full disk, a merge may always use this share of the free space for value files. */
 const HEADROOM_SHARE = 1 / 4
+/** A written byte takes up to this many on disk: it is in the log until its table is complete. */
+const WRITE_FACTOR = 2
 
 export interface SpacePorts {
   readonly disk: Disk
@@ -43,9 +45,18 @@ export interface SpacePorts {
  * or when less than the reserve is free. Then the store accepts no new values. The reserve is for
  * work that frees space: removals (writes of tombstones only) may use most of it, flushes and
  * merges all of it. A full disk is checked every second.
+ *
+ * The free space above the reserve is *spare*. The store keeps its garbage from using it up:
+ *
+ * - Merges begin when garbage reaches a share of the spare space (`compaction/garbage.ts`).
+ * - A memtable is flushed before its log and its table would exceed the spare space.
+ * - The space that a running merge takes from the reserve does not count as used.
+ * - Writes slow down if they would use up the spare space faster than merges free it (`Throttle`).
  */
 export class DiskSpaceMonitor {
   full = false
+  /** The garbage that merges are freeing; 0 while they rest or fail, or if the disk is roomy. */
+  freeingBytes = 0
   /** Called when the disk becomes full, and every second while it is. */
   onFull: () => void = () => {}
   /** The space that merges need before they free any. */
@@ -63,6 +74,9 @@ export class DiskSpaceMonitor {
   private spentBytes = 0
   private lastSpentBytes = 0
   private measuredBytes: number | undefined
+  /** The spare space at the last measurement, and when the running merge began. */
+  private measured: SpareMark = { spareBytes: Number.POSITIVE_INFINITY, spentBytes: 0 }
+  private beforeMerge: SpareMark | undefined
   private measuredMs = Number.NEGATIVE_INFINITY
   private measuring = false
   private closed = false
@@ -109,11 +123,40 @@ export class DiskSpaceMonitor {
     return this.measuredBytes
   }
 
+  /**
+   * The space that writes may still take before values are refused. It is negative below the
+   * reserve, and infinite if there is no reserve or the free space is unknown.
+   */
+  get spareBytes(): number {
+    return this.leftOf(this.measured)
+  }
+
+  /**
+   * How far flushes and merges would be behind after a write of `bytes`: the share, 0 to 1, that is
+   * missing of the space that will be spare once they have caught up.
+   */
+  shortfallAfter(bytes: number): number {
+    const pendingBytes = this.freeingBytes + this.unflushedBytes()
+    const reachableBytes = Math.max(1, this.spareBytes + pendingBytes)
+    return Math.min(1, (pendingBytes + WRITE_FACTOR * bytes) / reachableBytes)
+  }
+
+  /** Runs a merge, which may use the reserve. It must remove its inputs before it resolves. */
+  async whileMerging(merge: () => Promise<void>): Promise<void> {
+    this.beforeMerge = { spareBytes: this.spareBytes, spentBytes: this.spentBytes }
+    try {
+      await merge()
+    } finally {
+      this.beforeMerge = undefined
+    }
+  }
+
   /** How many bytes of values a merge may copy to new files before it frees any space. */
   get headroomBytes(): number {
     const { reserveBytes, full, measuredBytes } = this
     if (measuredBytes === undefined) return full ? 0 : Number.POSITIVE_INFINITY
-    if (!full) return measuredBytes - this.reserveNow()
+    if (!full && reserveBytes === 0) return measuredBytes
+    if (!full) return this.mergeHeadroom().valueBytes + Math.max(0, this.spareBytes) / 2
     // Leave the part that removals may use, and what the merge needs for its tables.
     const others = reserveBytes * (1 - KEPT_SHARE) + this.mergeHeadroom().tableBytes
     return Math.max(measuredBytes * HEADROOM_SHARE, measuredBytes - others)
@@ -142,24 +185,30 @@ export class DiskSpaceMonitor {
     this.measuring = true
     this.measuredMs = this.ports.clock.monotonicMs()
     const writtenBytes = this.spentBytes - this.lastSpentBytes
+    const { beforeMerge } = this
     try {
       const free = await this.ports.disk.freeBytes(this.directory)
       this.measuredBytes = free
       const reserve = this.reserveNow()
+      // A merge's own use of the disk is unknown. But the writes since its start are known.
+      const withoutMerge = beforeMerge ? this.leftOf(beforeMerge) : Number.NEGATIVE_INFINITY
+      const spareBytes = Math.max(free - reserve, Math.min(withoutMerge, free - this.reserveBytes))
+      if (reserve > 0) this.measured = { spareBytes, spentBytes: writtenBytes }
       // A disk stays full until its free space is well above the reserve, to avoid flapping.
-      const enough = this.full ? Math.max(reserve * 1.25, FREE_BYTES_MIN) : reserve
+      const isFull = this.full ? free < Math.max(reserve * 1.25, FREE_BYTES_MIN) : spareBytes < 0
       const keptBytes = (this.reserveBytes || FREE_BYTES_MIN) * KEPT_SHARE
       const leftBytes = free - (this.spentBytes - writtenBytes)
       // Each further removal is in the log, and has to be flushed too.
       const unflushedBytes = Math.min(this.unflushedBytes(), this.removedBytes)
       const besideFlushes = (leftBytes - FLUSH_FACTOR * unflushedBytes) / (1 + FLUSH_FACTOR)
       this.forRemovals = Math.min(leftBytes - keptBytes, besideFlushes)
-      if (free < enough) this.setFull()
+      if (isFull) this.setFull()
       else this.setFree()
     } catch (error) {
       // If the file system cannot report free space, assume that there is enough until a write
       // fails.
       this.measuredBytes = undefined
+      this.measured = { spareBytes: Number.POSITIVE_INFINITY, spentBytes: 0 }
       this.ports.logger.warn('free space unknown', { error: messageOf(error) })
       this.setFree()
     } finally {
@@ -171,6 +220,10 @@ export class DiskSpaceMonitor {
     this.closed = true
     this.timer?.cancel()
     this.release()
+  }
+
+  private leftOf({ spareBytes, spentBytes }: SpareMark): number {
+    return spareBytes - WRITE_FACTOR * (this.spentBytes - spentBytes)
   }
 
   /**
@@ -226,6 +279,12 @@ export class DiskSpaceMonitor {
     this.waiting = []
     for (const resolve of waiting) resolve()
   }
+}
+
+/** The spare space at some moment, and the bytes that had been written until then. */
+interface SpareMark {
+  readonly spareBytes: number
+  readonly spentBytes: number
 }
 
 /** Bytes that a merge of all data may write before it can release any of its inputs. */

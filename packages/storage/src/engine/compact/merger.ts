@@ -51,6 +51,8 @@ export interface MergerParts extends OutputParts {
   readonly gate: PurgeGate | undefined
   /** Whether a caller waits for the merge. */
   readonly isRequested: boolean
+  /** Whether the disk is short of space. See `MergeJob.awaitsInstalls`. Default false. */
+  readonly isTight?: boolean
   readonly onProgress: () => void
 }
 
@@ -90,6 +92,7 @@ export class Merger {
       inputs: refs,
       covers: tables.refs(covers),
       keepable,
+      awaitsInstalls: parts.isTight === true,
       workShare: this.workShare(refs),
       nowMs: passedMs(parts),
       purging: gate?.begin(inputs),
@@ -108,8 +111,15 @@ export class Merger {
   async run(): Promise<void> {
     const { worker, tables, counts } = this.parts
     try {
-      const onProgress = (message: unknown) => void this.install(message as MergeProgress)
-      const result = (await worker.run(this.job, { onProgress })) as JobResult
+      let resume = (): void => {}
+      const onStart = (send: (message: unknown) => void) => {
+        resume = () => send(true)
+      }
+      const onProgress = (message: unknown) => {
+        const installed = this.install(message as MergeProgress)
+        if (this.job.awaitsInstalls) installed.then(() => tables.removed()).then(resume, resume)
+      }
+      const result = (await worker.run(this.job, { onStart, onProgress })) as JobResult
       counts.bytesCompacted += result.bytesWritten
       counts.workedMs = (counts.workedMs ?? 0) + result.workedMs
       await this.install({ ...result, upTo: undefined }, this.target.full ? this.covers : undefined)

@@ -32,14 +32,6 @@ export class ValueMover {
 
   constructor(private readonly parts: ValueMoverParts) {}
 
-  /** Measures the free space. Wait for this before `pick`. */
-  async measure(): Promise<void> {
-    const { tables, space } = this.parts
-    if (tables.state.valueFiles.length === 0) return
-    await tables.removed()
-    await space.measure()
-  }
-
   /** The files with the most garbage, if there is much garbage altogether. */
   pick(): ValueFileId[] {
     const { tables, settings, space } = this.parts
@@ -51,6 +43,7 @@ export class ValueMover {
       stuck: this.stuck,
       garbageBytesMin: settings.memtableBytes * GARBAGE_MEMTABLES,
       isFull: space.full,
+      spareBytes: space.spareBytes,
       headroomBytes: space.headroomBytes,
     })
   }

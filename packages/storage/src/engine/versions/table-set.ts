@@ -1,5 +1,6 @@
 import { forEachLimited, isDiskFull, type Logger, messageOf, systemCode } from '@cassiopeia/env'
 import { featureLevelOf } from '@cassiopeia/protocol'
+import { garbageBytes } from '../../compaction/garbage'
 import { bottomOf, plainBytesOf, type SizedRun, weightOf } from '../../compaction/sizes'
 import { groupDisjoint } from '../../compaction/tiers'
 import { tableName, tableNumberOf, valueFileNumberOf } from '../../file-names'
@@ -12,7 +13,7 @@ import type { BlockCache } from '../../table/block-cache'
 import { findingOf, type TableCorruption } from '../../table/damage'
 import { droppedShare, PartitionSet } from '../../table/partition-set'
 import { Table } from '../../table/table'
-import { type TableInfo, TableKind } from '../../table/table-info'
+import { storedBytes, type TableInfo, TableKind } from '../../table/table-info'
 import { segmentOf, type ValueFileId } from '../../values/value-file-id'
 import type { JobOutcome } from '../compact/install'
 import type { Backlog } from '../write/throttle'
@@ -293,6 +294,18 @@ export class TableSet {
       const values = this.opened.get(table)?.table.info.values ?? []
       return values.map(({ file }) => this.values.pathOf(file))
     })
+  }
+
+  /** The bytes that merges may free: those of the upper runs, and the garbage in value files. */
+  get garbageBytes(): number {
+    const data = this.version.runs
+      .filter(({ kind }) => kind === TableKind.data)
+      .map(({ tables }) => ({ tables: tables.map(({ entry }) => entry) }))
+    const bottom = bottomOf(data)
+    const upper = data.flatMap((run) => (run === bottom ? [] : run.tables))
+    const tables = this.state.tables.map(({ info }) => ({ info, damaged: false }))
+    const inValueFiles = garbageBytes({ files: this.state.valueFiles, tables })
+    return upper.reduce((sum, { info }) => sum + storedBytes(info), inValueFiles)
   }
 
   /** Resolves when all unused files are removed. */

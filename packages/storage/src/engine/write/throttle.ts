@@ -17,6 +17,11 @@ const FLUSH_BYTES_PER_MS_FIRST = 50_000
 const WEIGHT = 0.3
 /** The longest delay of one batch. It is short because clients wait for their answers. */
 const PAUSE_MS_MAX = 50
+/** Replaces `PAUSE_MS_MAX` if the disk is about to fill, because a refusal is worse than a wait. */
+const DISK_PAUSE_MS_MAX = 500
+/** Writes are slowed once garbage takes this share of the space that would be spare without it. */
+const SHORTFALL_SLOW = 0.5
+const SHORTFALL_SLOWEST = 0.85
 /** A batch that waits for memory is checked again after this time, or when a flush ends. */
 const STUCK_MS = 50
 
@@ -37,12 +42,15 @@ export interface WriteLoad {
   /** How full the current memtable is: 0 to 1, or more while no new memtable may be started. */
   readonly fill: number
   readonly backlog: Backlog
+  /** See `DiskSpaceMonitor.shortfallAfter`. Default 0. */
+  readonly shortfall?: number
 }
 
 /**
  * Computes how long the next batch of writes must be delayed, so that flushes and compaction keep
- * up. Writes are slowed before they would have to be stopped, for one of three reasons: memory
- * fills up, reads have to search too many runs, or overwritten cells take too much space. Pure.
+ * up. Writes are slowed before they would have to be stopped, for one of four reasons: memory
+ * fills up, reads have to search too many runs, overwritten cells take too much space, or the disk
+ * would be full before merges have freed space. Pure.
  *
  * `dueMs` changes no state. Each batch's delay is accounted for once: in `heldBack` if the batch
  * has waited, otherwise in `passed`.
@@ -54,6 +62,8 @@ export class Throttle {
   private owedMs = 0
   /** Whether the next batch has been delayed already. It may still have to wait for memory. */
   private isPaid = false
+  /** How long the next batch has waited. */
+  private heldMs = 0
   /** The estimated speed of flushes, in bytes per millisecond. */
   private flushBytesPerMs = FLUSH_BYTES_PER_MS_FIRST
 
@@ -74,9 +84,9 @@ export class Throttle {
 
   /** Milliseconds by which the next batch must be delayed now; 0 when it may be written. */
   dueMs(load: WriteLoad): number {
-    if (this.isPaid) return 0
-    if (lacksMemory(load)) return STUCK_MS
-    const dueMs = this.owedMs + this.pauseMs(load)
+    if (!this.isPaid && lacksMemory(load)) return STUCK_MS
+    // A flush that ends cuts a delay short, but it frees no space on the disk.
+    const dueMs = this.isPaid ? this.forDisk(load) - this.heldMs : this.owedMs + this.pauseMs(load)
     return dueMs < 1 ? 0 : dueMs
   }
 
@@ -89,24 +99,36 @@ export class Throttle {
   passed(load: WriteLoad | undefined): void {
     if (load !== undefined && !this.isPaid) this.owedMs += this.pauseMs(load)
     this.isPaid = false
+    this.heldMs = 0
   }
 
   /**
-   * Call it after a batch's delay. The batch is not delayed again, unless it lacks memory.
+   * Call it after a batch's delay. The batch is not delayed again, unless memory or disk is short.
    *
    * @param load The load before the delay.
    */
   heldBack(load: WriteLoad, durationMs: number): void {
     this.throttledMs += durationMs
+    this.heldMs += durationMs
     this.owedMs = 0
     this.isPaid = !lacksMemory(load)
   }
 
   /** The delay for a batch, in milliseconds; 0 most of the time. */
-  pauseMs({ bytes, waiting, fill, backlog }: WriteLoad): number {
+  pauseMs(load: WriteLoad): number {
+    const { bytes, waiting, fill, backlog } = load
     const late = Math.max(lateByRuns(backlog), this.lateBySpace(backlog))
-    const forCompaction = late > 0 ? bytes / this.rateAt(late) : 0
-    return Math.min(PAUSE_MS_MAX, Math.max(this.forFlush(bytes, waiting, fill), forCompaction))
+    const forWork = Math.max(this.forFlush(bytes, waiting, fill), this.forMerge(bytes, late))
+    return Math.max(Math.min(PAUSE_MS_MAX, forWork), this.forDisk(load))
+  }
+
+  private forDisk({ bytes, shortfall = 0 }: WriteLoad): number {
+    const late = lateness(shortfall, SHORTFALL_SLOW, SHORTFALL_SLOWEST)
+    return Math.min(DISK_PAUSE_MS_MAX, this.forMerge(bytes, late))
+  }
+
+  private forMerge(bytes: number, late: number): number {
+    return late > 0 ? bytes / this.rateAt(late) : 0
   }
 
   /** The delay that keeps writes from outrunning the flush while the last memtable fills. */

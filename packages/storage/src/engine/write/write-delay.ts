@@ -64,12 +64,13 @@ export class WriteDelay {
   }
 
   private loadOf({ bytes }: Batch): WriteLoad {
-    const { settings, memtables, backlog } = this.parts
+    const { settings, memtables, backlog, space } = this.parts
     return {
       bytes,
       waiting: (memtables.length - 1) / WAITING_MAX,
       fill: memtables.at(-1)!.usedBytes / settings.memtableBytes,
       backlog: backlog(),
+      shortfall: space.shortfallAfter(bytes),
     }
   }
 }
