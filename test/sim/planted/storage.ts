@@ -1,5 +1,6 @@
 import type { Disk } from '../../../packages/env/src'
 import { SimDisk } from '../../../packages/env/src/sim/sim-disk'
+import { ScannedTombstones } from '../../../packages/kv/src/replication/replica/scanned-tombstones'
 import { cellWithoutValue, crc32, isTombstone } from '../../../packages/protocol/src'
 import { BATCH_HEADER_BYTES, LOG_FRAMING } from '../../../packages/storage/src/commit-log/format'
 import { SegmentReader } from '../../../packages/storage/src/commit-log/reader'
@@ -95,6 +96,23 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
             return !this.full
           },
       ),
+  },
+  {
+    rig: 'engine',
+    name: 'writes do not wait for merges on a tight disk',
+    suites: storageTests('engine/compact/tight-disk'),
+    plant: () => replace(DiskSpaceMonitor, 'shortfallAfter', () => () => 0),
+  },
+  {
+    rig: 'tests',
+    name: 'scans omit tombstones that repair has not proven',
+    suites: ['packages/kv/test/replication/replica/scanned-tombstones'],
+    tests: 'missed the deletes',
+    plant: () =>
+      replace(ScannedTombstones, 'forPage', () => () => ({
+        omits: isTombstone,
+        finish: () => ({}),
+      })),
   },
   {
     name: 'writes are acknowledged before the log is synced',

@@ -17,6 +17,7 @@ import {
 } from '@cassiopeia/protocol'
 import { type CellStore, Visit } from '@cassiopeia/storage'
 import { LowestCells } from './lowest-cells'
+import type { ScannedTombstones } from './scanned-tombstones'
 
 /** The most bytes of cells in one page, unless a single cell is larger. */
 export const PAGE_BYTES_MAX = 1024 * 1024
@@ -47,14 +48,16 @@ export function pageBytesOf(ports: Pick<Ports, 'tuning'>): number {
 /**
  * One replica's part of a scan: its cells of the given partitions, in order, until the page is
  * full. Tombstones and expired cells are included, because another replica may still hold the older
- * values that they hide.
+ * values that they hide. With `omitsProven`, `tombstones` leaves out those for which no replica does.
  */
 export async function readPage(
   store: CellStore,
   params: PageParams,
   bytesMax = PAGE_BYTES_MAX,
+  tombstones?: ScannedTombstones,
 ): Promise<PackedPage> {
   const { partitions, afterKey, limit, keysOnly } = params
+  const filter = params.omitsProven === true ? tombstones?.forPage() : undefined
   const cells = new CellPacker(limit, bytesMax, params.marksSerial)
   const ends: number[] = []
   let until: PackedPage['until']
@@ -70,6 +73,7 @@ export async function readPage(
   // The cells of a CQL statement must be seen together. Other keys have one cell each.
   const isSnapshot = params.withHidden === true
   await store.scanRange({ ...wanted, isSnapshot }, (cell, at, partition) => {
+    if (filter?.omits(cell, at, partition) === true) return Visit.next
     const isTooLarge = cells.bytes + packedSize(cell, at, keysOnly) > bytesMax
     // The first cell is always returned, whatever its size.
     const isFull = cells.count >= limit || (cells.count > 0 && isTooLarge)
@@ -88,7 +92,12 @@ export async function readPage(
     until = { partition, afterKey: Buffer.from(cellKey(cell, at)) }
     return Visit.stop
   })
-  return { cells: cells.finish(), ends: encodeEnds(ends), ...(until && { until }) }
+  return {
+    cells: cells.finish(),
+    ends: encodeEnds(ends),
+    ...(until && { until }),
+    ...filter?.finish(),
+  }
 }
 
 /**
@@ -99,8 +108,10 @@ export async function readPageByKey(
   store: CellStore,
   params: PageParams,
   bytesMax = PAGE_BYTES_MAX,
+  tombstones?: ScannedTombstones,
 ): Promise<PackedPage> {
   const { partitions, afterKey, limit, keysOnly } = params
+  const filter = params.omitsProven === true ? tombstones?.forPage() : undefined
   const { lower, upper } = spanOf(params)
   const above = afterKey && Buffer.concat([afterKey, Buffer.alloc(1)])
   const isAbove = above !== undefined && (lower === undefined || Buffer.compare(above, lower) > 0)
@@ -112,13 +123,19 @@ export async function readPageByKey(
   const range = { partitions, lower: from, upper, withoutValues: keysOnly, except, isPastEnd }
   let index = 0
   await store.scanRange(range, (cell, at, partition) => {
+    if (filter?.omits(cell, at, partition) === true) return Visit.next
     while (partitions[index]! < partition) index += 1
     lowest.enter(index)
     return lowest.offer(cell, at) ? Visit.next : Visit.nextPartition
   })
   const { cells, until } = lowest.finish()
   const ends = encodeEnds(cells.length > 0 ? [0, cells.length] : [])
-  return { cells, ends, ...(until && { until: { partition: 0, afterKey: until } }) }
+  return {
+    cells,
+    ends,
+    ...(until && { until: { partition: 0, afterKey: until } }),
+    ...filter?.finish(),
+  }
 }
 
 /**
@@ -130,11 +147,12 @@ export function answerPage(
   method: string,
   params: unknown,
   bytesMax: number,
+  tombstones?: ScannedTombstones,
 ): Promise<PackedPage> | undefined {
   if (method !== 'page' && method !== 'page-by-key') return undefined
   const request = parsePageParams(params)
   const read = method === 'page' ? readPage : readPageByKey
-  return read(store, request, bytesMax)
+  return read(store, request, bytesMax, tombstones)
 }
 
 /** Validates the parameters that another node has sent. @throws CassioError CASSIO_INVALID. */

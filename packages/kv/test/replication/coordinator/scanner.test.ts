@@ -1,15 +1,21 @@
 import { partitionOf } from '@cassiopeia/placement'
 import {
   CassioError,
+  CELL_STAMP_AT,
+  CellFlag,
+  cellBytes,
   cellValue,
   type ErrorCode,
   keyHash,
   makeSerialCell,
   NEVER,
   type PackedScanPage,
+  type PageParams,
   stampText,
+  writeCell,
 } from '@cassiopeia/protocol'
 import { Scanner } from '../../../src/replication/coordinator/scans/scanner'
+import { encodeEnds } from '../../../src/replication/replica/page-reader'
 
 const NO_HEDGES = { timers: { after: () => ({ cancel() {} }) } } as never
 const VIEW = {
@@ -121,4 +127,42 @@ test("scanner: in the order of keys, a key's partition moves: its new cell is re
   const scan = { partition: 0, limit: 10, level: 'QUORUM', keysOnly: false }
   const page = (await scanner.answer(view as never, 'scan-by-key', scan, 1_000)) as PackedScanPage
   expect(`${cellValue(page.cells, 0)}`).toBe('decided')
+})
+
+test('scanner: one replica answers before repair, and the other omits its tombstone: both are asked again', async () => {
+  const key = Buffer.from('job')
+  const pageOf = (stampMs: number, flags: number) => {
+    const cells = Buffer.alloc(cellBytes(key.length, 0))
+    writeCell(cells, 0, key, Buffer.alloc(0), flags, 0)
+    cells.writeUIntBE(stampMs, CELL_STAMP_AT, 6)
+    return { cells, ends: encodeEnds([0, cells.length]) }
+  }
+  const holders = [1, 2, 3]
+  const row = { holders, readReplicas: holders, targets: holders, factor: 3, quorums: [] }
+  const view = {
+    ownIndex: 0,
+    partitionCount: 1_024,
+    table: { partitionBits: 10 },
+    map: { replicationFactor: 3, members: holders, epoch: 7 },
+    peers: [undefined, ...holders],
+    rowOf: () => row,
+    isLive: () => true,
+    isRemote: () => false,
+  }
+  const scanWith = async (valueMs: number) => {
+    const call = async (peer: number, _: string, { omitsProven }: PageParams) => {
+      if (peer === 1) return pageOf(valueMs, 0)
+      const omitted = { cells: Buffer.alloc(0), ends: Buffer.alloc(0), omittedMs: 20 }
+      return omitsProven ? omitted : pageOf(20, CellFlag.tombstone)
+    }
+    const calls = { call: jest.fn(call) }
+    const clock = { nowMs: () => 0, wallMs: () => 0 }
+    const scanner = new Scanner({} as never, calls as never, clock, jest.fn(), NO_HEDGES)
+    const scan = { partition: 0, limit: 10, level: 'QUORUM', keysOnly: false }
+    const page = (await scanner.answer(view as never, 'scan-by-key', scan, 1_000)) as PackedScanPage
+    return { isFound: page.cells.length > 0, requests: calls.call.mock.calls.length }
+  }
+  expect(await scanWith(10)).toEqual({ isFound: false, requests: 4 })
+  // A value that is newer than all omitted tombstones needs no second round.
+  expect(await scanWith(30)).toEqual({ isFound: true, requests: 2 })
 })

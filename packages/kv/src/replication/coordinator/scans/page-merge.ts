@@ -9,11 +9,13 @@ import {
   isOrWasSerial,
   isScanned,
   isSerial,
+  isTombstone,
   KeyMap,
   type PackedPage,
   packedSize,
   precedenceOf,
   type ScanCursor,
+  stampMs,
   versionOf,
   withoutRecord,
 } from '@cassiopeia/protocol'
@@ -168,6 +170,39 @@ export function hasDisputedKey(
       isDead(each.buffer, each.at, wallMs) !== isDead(merged.buffer, merged.at, wallMs) &&
       compareKeyOf(each.buffer, each.at, key) === 0
     if (cursors.some(differs) && matters(key)) return true
+  }
+  return false
+}
+
+/**
+ * Whether the pages must be read again with all tombstones, because one that was omitted may hide
+ * a cell of another page. That other replica may have answered just before repair gave it the
+ * tombstone. A cell is beyond doubt if it is newer than all omitted tombstones, or if every replica
+ * that was asked has returned its key. Pure.
+ *
+ * @param askedFor Returns how many replicas were asked for a key.
+ * @param mayHideWrite Whether a cell of Paxos may lose against a tombstone with a lower stamp.
+ */
+export function needsTombstones(
+  replicaPages: readonly PackedPage[],
+  askedFor: (key: Buffer) => number,
+  mayHideWrite: boolean,
+): boolean {
+  const omittedMs = Math.max(...replicaPages.map((page) => page.omittedMs ?? -1))
+  if (omittedMs < 0 || replicaPages.length === 1) return false
+  const frontier = frontierOf(replicaPages)
+  const cursors = replicaPages.map((each) => new PageCursor(each))
+  const merged = new SkippingMerge(cursors)
+  for (merged.skipTo(0, NO_KEY); !merged.ended; merged.advance()) {
+    const { buffer, at, partition } = merged
+    if (frontier !== undefined && isBeyond(buffer, at, partition, frontier)) break
+    const isOfPaxos = isOrWasSerial(buffer, at)
+    // A lone tombstone of Paxos would be taken for a proposal, and be read atomically.
+    if (isTombstone(buffer, at) && !isOfPaxos) continue
+    if (stampMs(buffer, at + CELL_STAMP_AT) > omittedMs && !(isOfPaxos && mayHideWrite)) continue
+    const key = cellKey(buffer, at)
+    const having = cursors.filter((it) => !it.ended && compareKeyOf(it.buffer, it.at, key) === 0)
+    if (having.length < cursors.length && having.length < askedFor(key)) return true
   }
   return false
 }

@@ -34,7 +34,7 @@ export function parsePageAnswer(result: unknown): PackedPage {
   const isUntilValid =
     until === undefined ||
     (Number.isInteger(until.partition) && (until.afterKey as unknown) instanceof Uint8Array)
-  if (isUntilValid && isPacked(page)) return page
+  if (isUntilValid && Number.isInteger(page?.omittedMs ?? 0) && isPacked(page)) return page
   throw new CassioError('CASSIO_PROTOCOL', 'a replica sent a malformed page')
 }
 
