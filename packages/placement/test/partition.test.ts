@@ -1,9 +1,9 @@
 import { keyHash } from '@cassiopeia/protocol'
 import {
+  axisWords,
   DEFAULT_PARTITION_BITS,
-  KEY_LANES,
+  KEY_AXES,
   keyVector,
-  lanes,
   partitionOf,
   partitionOfVector,
   partitionVector,
@@ -26,17 +26,17 @@ test.each([10, 12, 20])('partition: sequential keys: uniform by chi-square (%i b
   expect(Math.abs(chiSquare - freedom)).toBeLessThan(4 * Math.sqrt(2 * freedom))
 })
 
-test('partition: any bits: the sign bits of the lanes, then the second bits (seed 1)', () => {
+test('partition: any bits: the sign bits of the axes, then the second bits (seed 1)', () => {
   const random = new SeededRandom(1)
   for (let i = 0; i < 1_000; i++) {
     const key = random.bytes(1 + random.below(30))
     const hash = keyHash(key, 0, key.length)
-    const words = lanes(hash)
+    const words = axisWords(hash)
     for (let bits = 10; bits <= 20; bits++) {
       let expected = 0
-      for (let lane = 0; lane < KEY_LANES; lane++) expected += (words[2 * lane]! >>> 31) << lane
-      for (let lane = 0; lane < bits - 10; lane++) {
-        expected += ((words[2 * lane]! >>> 30) & 1) << (10 + lane)
+      for (let axis = 0; axis < KEY_AXES; axis++) expected += (words[2 * axis]! >>> 31) << axis
+      for (let axis = 0; axis < bits - 10; axis++) {
+        expected += ((words[2 * axis]! >>> 30) & 1) << (10 + axis)
       }
       expect(partitionOf(hash, bits)).toBe(expected)
     }
@@ -73,9 +73,9 @@ test.each([10, 12, 15, 20])(
 
 test('partition vector: two bits: the four levels lie at the centres of their cells', () => {
   const levels = [0b00, 0b01, 0b10, 0b11].map((code) => {
-    // Bit 0 is the sign of lane 0, bit 10 its second bit.
+    // Bit 0 is the sign of axis 0, bit 10 its second bit.
     const vector = partitionVector((code & 1) | ((code >> 1) << 10), 11)
-    // The other lanes are at 1, which gives the scale.
+    // The other axes are at 1, which gives the scale.
     return vector[0]! / vector[1]!
   })
   expect(levels.map((level) => Math.round(level * 1e9) / 1e9)).toEqual([0.5, -1.5, 1.5, -0.5])

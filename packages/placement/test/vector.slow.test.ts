@@ -1,5 +1,5 @@
 import { keyHash } from '@cassiopeia/protocol'
-import { KEY_LANES, keyVector, lanes, nodeVectors, similarity } from '../src'
+import { axisWords, KEY_AXES, keyVector, nodeVectors, similarity } from '../src'
 import { nodeIds } from './support'
 
 const KEY_COUNT = 50_000
@@ -15,21 +15,21 @@ function sequentialHashes(): number[] {
 /** How far a count of fair coin flips may lie from half of them: five standard deviations. */
 const COIN_TOLERANCE = 5 * (Math.sqrt(KEY_COUNT) / 2)
 
-test('lanes: sequential keys: the top four bits of each lane word are balanced', () => {
-  const ones = new Uint32Array(2 * KEY_LANES * 4)
+test('axes: sequential keys: the top four bits of each axis word are balanced', () => {
+  const ones = new Uint32Array(2 * KEY_AXES * 4)
   for (const hash of sequentialHashes()) {
-    lanes(hash).forEach((word, i) => {
+    axisWords(hash).forEach((word, i) => {
       for (let bit = 0; bit < 4; bit++) ones[i * 4 + bit]! += (word >>> (31 - bit)) & 1
     })
   }
   for (const count of ones) expect(Math.abs(count - KEY_COUNT / 2)).toBeLessThan(COIN_TOLERANCE)
 })
 
-test('lanes: sequential keys: the top two bits of any two lanes are independent', () => {
-  const bits = 2 * KEY_LANES
+test('axes: sequential keys: the top two bits of any two axes are independent', () => {
+  const bits = 2 * KEY_AXES
   const agreeing = new Uint32Array(bits * bits)
   for (const hash of sequentialHashes()) {
-    const words = lanes(hash)
+    const words = axisWords(hash)
     const top = Array.from({ length: bits }, (_, i) => {
       return (words[2 * (i >> 1)]! >>> (31 - (i & 1))) & 1
     })
@@ -45,14 +45,14 @@ test('lanes: sequential keys: the top two bits of any two lanes are independent'
   }
 })
 
-test('lanes: one bit of the hash flips: about half of each word flips (avalanche, 52 bits)', () => {
+test('axes: one bit of the hash flips: about half of each word flips (avalanche, 52 bits)', () => {
   const hashes = sequentialHashes().slice(0, 300)
   for (let bit = 0; bit < 52; bit++) {
     let flipped = 0
     for (const hash of hashes) {
       const isSet = Math.floor(hash / 2 ** bit) % 2 === 1
-      const before = lanes(hash)
-      const after = lanes(isSet ? hash - 2 ** bit : hash + 2 ** bit)
+      const before = axisWords(hash)
+      const after = axisWords(isSet ? hash - 2 ** bit : hash + 2 ** bit)
       before.forEach((word, i) => {
         for (let x = (word ^ after[i]!) >>> 0; x !== 0; x &= x - 1) flipped += 1
       })
@@ -62,14 +62,14 @@ test('lanes: one bit of the hash flips: about half of each word flips (avalanche
   }
 })
 
-test('key vector: any key: ten coordinates in [-1, 1) with the signs of the lanes', () => {
+test('key vector: any key: ten coordinates in [-1, 1) with the signs of the axes', () => {
   for (const hash of sequentialHashes().slice(0, 5_000)) {
-    const words = lanes(hash)
+    const words = axisWords(hash)
     const vector = keyVector(hash)
-    expect(vector).toHaveLength(KEY_LANES)
-    vector.forEach((coordinate, lane) => {
+    expect(vector).toHaveLength(KEY_AXES)
+    vector.forEach((coordinate, axis) => {
       expect(coordinate >= -1 && coordinate < 1).toBe(true)
-      expect(coordinate < 0).toBe(words[2 * lane]! >= 2 ** 31)
+      expect(coordinate < 0).toBe(words[2 * axis]! >= 2 ** 31)
     })
   }
 })
@@ -88,10 +88,10 @@ test('node vectors: weight w: 16 w unit vectors, the first ones those of weight 
 })
 
 test('node vectors: many nodes: directions average out (200 nodes)', () => {
-  const mean = new Float64Array(KEY_LANES)
+  const mean = new Float64Array(KEY_AXES)
   const vectors = nodeIds(200).flatMap((id) => nodeVectors(id, 1))
   for (const vector of vectors) {
-    for (let lane = 0; lane < KEY_LANES; lane++) mean[lane]! += vector[lane]! / vectors.length
+    for (let axis = 0; axis < KEY_AXES; axis++) mean[axis]! += vector[axis]! / vectors.length
   }
   // A coordinate of a random unit vector has variance 1/10.
   const tolerance = 5 * Math.sqrt(0.1 / vectors.length)
@@ -99,9 +99,9 @@ test('node vectors: many nodes: directions average out (200 nodes)', () => {
 })
 
 test('similarity: several vectors: the largest inner product', () => {
-  const along = (lane: number, x: number) => {
-    const vector = new Float64Array(KEY_LANES)
-    vector[lane] = x
+  const along = (axis: number, x: number) => {
+    const vector = new Float64Array(KEY_AXES)
+    vector[axis] = x
     return vector
   }
   expect(similarity([along(0, -1), along(3, 1)], along(3, 1))).toBe(1)

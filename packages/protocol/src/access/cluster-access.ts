@@ -135,9 +135,7 @@ export interface User {
   readonly withheld: readonly Category[]
   /** Absent if the user has none. */
   readonly limits?: UserLimits
-  /**
-   * For a user restored from another cluster: that cluster's id, which salts the passwords.
-   */
+  /** The id of the cluster that has salted the passwords, if the user was restored from another. */
   readonly saltClusterId?: string
 }
 

@@ -94,7 +94,7 @@ export interface WatchAnswer {
 
 /**
  * The call 'watch-hurry', from a client. The node checks for changes now. It answers the watch `id`
- * as soon as it can report all writes that were acknowledged before this call.
+ * once the answer includes every write that was acknowledged before this call.
  */
 export interface HurryParams {
   readonly id: string
