@@ -80,15 +80,23 @@ testWithHelm('chart: helm lint finds nothing', () => {
 })
 
 testWithHelm.each([
-  [{ memory: '512Mi' }, '131072'],
-  [{ memory: '0.5Gi' }, '131072'],
-  [{ memory: '1G' }, '131072'],
-  [{ memory: '1024Mi' }, undefined],
-  [{}, undefined],
-  [{ memory: '512Mi', env: { MALLOC_MMAP_THRESHOLD_: 65_536 } }, '65536'],
-])("chart: %j: glibc's threshold is %s", (values, threshold) => {
-  expect(variablesOf(render(values)['StatefulSet db']).MALLOC_MMAP_THRESHOLD_).toBe(threshold)
-})
+  [{ memory: '512Mi' }, '131072', '1'],
+  [{ memory: '0.5Gi' }, '131072', '1'],
+  [{ memory: '1G' }, '131072', '1'],
+  [{ memory: '1024Mi' }, undefined, undefined],
+  [{}, undefined, undefined],
+  [{ memory: '512Mi', env: { MALLOC_MMAP_THRESHOLD_: 65_536 } }, '65536', '1'],
+  [{ memory: '512Mi', env: { GLIBC_TUNABLES: 'glibc.malloc.arena_max=2' } }, '131072', undefined],
+])(
+  "chart: %j: glibc's threshold is %s, and its limit of arenas %s",
+  (values, threshold, arenas) => {
+    const variables = variablesOf(render(values)['StatefulSet db'])
+    expect([variables.MALLOC_MMAP_THRESHOLD_, variables.MALLOC_ARENA_MAX]).toEqual([
+      threshold,
+      arenas,
+    ])
+  },
+)
 
 testWithHelm.each([
   [{}, undefined, '1', [9000]],

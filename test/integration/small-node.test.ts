@@ -13,17 +13,20 @@ function nodeOf(pid: number): number {
   return Number(readFileSync(`/proc/${pid}/task/${pid}/children`, 'latin1').split(' ')[0] || pid)
 }
 
-function hasThreshold(pid: number): boolean {
-  return readFileSync(`/proc/${pid}/environ`, 'latin1').includes('MALLOC_MMAP_THRESHOLD_=131072\0')
+function hasMallocSettings(pid: number): boolean {
+  const variables = readFileSync(`/proc/${pid}/environ`, 'latin1').split('\0')
+  return ['MALLOC_MMAP_THRESHOLD_=131072', 'MALLOC_ARENA_MAX=1'].every((each) =>
+    variables.includes(each),
+  )
 }
 
-describe("processes: a node of 512 MiB has glibc's threshold", () => {
+describe("processes: a node of 512 MiB has glibc's settings", () => {
   testOnLinux(
     'its parent has a channel: it serves, stops in order, and ends with the command',
     async () => {
       const cluster = await Cluster.start(cleanup, { nodes: 1, rf: 1, flags: SMALL })
       const [node] = cluster.nodes
-      expect(hasThreshold(nodeOf(node!.pid))).toBe(true)
+      expect(hasMallocSettings(nodeOf(node!.pid))).toBe(true)
       await (await cluster.client()).set('key', 'value')
       expect((await node!.stop()).code).toBe(0)
 
@@ -51,7 +54,7 @@ describe("processes: a node of 512 MiB has glibc's threshold", () => {
       ]
       const first = startCassio(args, cleanup)
       await until('the node has formed', () => first.stdout.includes('formed'))
-      expect(hasThreshold(nodeOf(first.pid))).toBe(true)
+      expect(hasMallocSettings(nodeOf(first.pid))).toBe(true)
       const plain = await startCassio(args.slice(0, -2), cleanup).exited
       const small = await startCassio(args, cleanup).exited
       expect([small.code, plain.code === 0]).toEqual([plain.code, false])

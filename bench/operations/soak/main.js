@@ -55,8 +55,11 @@ const cores = Number(values.cores ?? 1)
 /** The default is the memory that docs/operating/sizing.md begins with. */
 const laneMiB = Number(values['lane-mib'] ?? 1_024)
 const NODE_FLAGS = ['--total-memory-bytes', `${cores * laneMiB}MiB`]
-// A small node would start a child with this variable, which the heap probe could not reach.
-if (laneMiB < 1_024) process.env.MALLOC_MMAP_THRESHOLD_ = '131072'
+// A small node would start a child with these variables, which the heap probe could not reach.
+if (laneMiB < 1_024) {
+  process.env.MALLOC_MMAP_THRESHOLD_ ||= '131072'
+  process.env.MALLOC_ARENA_MAX ||= '1'
+}
 if (cores > 1) NODE_FLAGS.push('--cores', `${cores}`)
 const periodCount = Number(values.periods ?? (values.small ? 1 : 6))
 const periodMs = (Number(values.minutes ?? (values.small ? 0.03 : 60)) * 60_000) / periodCount

@@ -26,7 +26,13 @@
 {{- end }}
 {{- /* Below 1 GiB there is no space for the freed buffers that glibc would keep. */}}
 {{- if lt (include "cassiopeia.mebibytes" .Values.memory | int) 1024 }}
+{{- $tunables := get (.Values.env | default dict) "GLIBC_TUNABLES" | toString }}
+{{- if not (contains "glibc.malloc.mmap_threshold=" $tunables) }}
 {{- $_ := set $variables "MALLOC_MMAP_THRESHOLD_" "131072" }}
+{{- end }}
+{{- if not (contains "glibc.malloc.arena_max=" $tunables) }}
+{{- $_ := set $variables "MALLOC_ARENA_MAX" "1" }}
+{{- end }}
 {{- end }}
 {{- /* Otherwise the volume for /tmp would keep the cluster autoscaler from moving the pod. */}}
 {{- $annotations := dict "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" "scratch" }}

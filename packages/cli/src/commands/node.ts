@@ -25,7 +25,7 @@ import { checkVariables } from '../settings/check-variables'
 import { readSettings } from '../settings/read-settings'
 import { CORES, nodeFlags, parseNodeFlags, SPREADS } from './node-flags'
 import { type LogFlags, type NodeLog, oneOf, openNodeLog } from './node-log'
-import { MMAP_THRESHOLD, mustRestart, tuneMemory } from './node-memory'
+import { restartVariables, tuneMemory } from './node-memory'
 import { type NodeSecrets, readNodeSecrets } from './secret'
 import { startExitCode } from './start-exit-code'
 
@@ -99,9 +99,10 @@ async function runMachine(
       machine.warnOfLack()
     }
   }
-  if (mustRestart(memory, flags, io, logger)) {
-    logger.info('starting again, with the setting of glibc for little memory', MMAP_THRESHOLD)
-    return restartNode(MMAP_THRESHOLD, stopping)
+  const variables = restartVariables(memory, flags, io, logger)
+  if (variables !== undefined) {
+    logger.info('starting again, with the settings of glibc for little memory', variables)
+    return restartNode(variables, stopping)
   }
   return serve(options, io, log, stopping)
 }

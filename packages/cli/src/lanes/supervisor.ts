@@ -22,7 +22,7 @@ import {
 import { CassioError, machineAddress, parseAddress } from '@cassiopeia/protocol'
 import { type NodeOptions, parseNodeOptions } from '@cassiopeia/server'
 import type { NodeLog } from '../commands/node-log'
-import { MMAP_THRESHOLD, needsMmapThreshold } from '../commands/node-memory'
+import { missingMallocSettings } from '../commands/node-memory'
 import { startExitCode } from '../commands/start-exit-code'
 import type { NodeMessage } from '../local-cluster/node-messages'
 import { ExitCode } from '../process/exit-codes'
@@ -207,7 +207,7 @@ export class Supervisor implements LaneOwner {
     const share = Math.max(Math.min(threads, THREADS_MIN), Math.floor(threads / this.machine.count))
     const environment = {
       ...process.env,
-      ...(needsMmapThreshold(parseNodeOptions(options).memory, process.env) && MMAP_THRESHOLD),
+      ...missingMallocSettings(parseNodeOptions(options).memory, process.env),
       UV_THREADPOOL_SIZE: String(share),
     }
     const start = { type: 'start', options, logLevel: log.logger.levelControl!.usual } as const

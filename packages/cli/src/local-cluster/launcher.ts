@@ -2,7 +2,7 @@ import { closeSync, fstatSync, openSync, readSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { NodeUsage } from '@cassiopeia/env'
 import { CassioError, type NodeCause } from '@cassiopeia/protocol'
-import { MMAP_THRESHOLD, needsMmapThreshold, type Total } from '../commands/node-memory'
+import { missingMallocSettings, type Total } from '../commands/node-memory'
 import { renderLogLine } from '../output/log-line'
 import { plainStyle } from '../output/style'
 import { formatDuration, parseBytes } from '../output/units'
@@ -58,9 +58,7 @@ export async function launch(
     environment.CASSIO_NODES_ON_MACHINE ||= String(plan.ports.length)
     // A node with little memory needs these malloc settings. If they were missing, the node would
     // restart itself with them in a child process, which our signals do not reach.
-    if (needsMmapThreshold(memoryLimitOf(plan, environment), environment)) {
-      Object.assign(environment, MMAP_THRESHOLD)
-    }
+    Object.assign(environment, missingMallocSettings(memoryLimitOf(plan, environment), environment))
     for (const port of ports) {
       const args = nodeArguments(plan, port)
       processes.push(await NodeProcess.start(plan.directory, port, args, environment))

@@ -1,18 +1,23 @@
-import { canReadAgain, needsMmapThreshold } from '../../src/commands/node-memory'
+import { canReadAgain, missingMallocSettings } from '../../src/commands/node-memory'
+
+const MARK = { CASSIO_HAS_MALLOC_SETTINGS: '1' }
+const THRESHOLD = { MALLOC_MMAP_THRESHOLD_: '131072', ...MARK }
+const ARENA = { MALLOC_ARENA_MAX: '1', ...MARK }
+const BOTH = { ...THRESHOLD, ...ARENA }
 
 test.each([
-  [512, 'container', {}, true],
-  [512, 'option', { MALLOC_MMAP_THRESHOLD_: '' }, true],
-  [512, 'container', { MALLOC_MMAP_THRESHOLD_: '131072' }, false],
-  [512, 'container', { GLIBC_TUNABLES: 'glibc.malloc.mmap_threshold=131072' }, false],
-  [512, 'machine', {}, false],
-  [1_024, 'container', {}, false],
-] as const)(
-  'node: %i MiB by the %s, with %j: needs the threshold: %s',
-  (mib, source, env, needs) => {
-    expect(needsMmapThreshold({ totalBytes: mib * 2 ** 20, source }, env)).toBe(needs)
-  },
-)
+  [512, 'container', {}, BOTH],
+  [512, 'option', { MALLOC_MMAP_THRESHOLD_: '' }, BOTH],
+  [512, 'container', { MALLOC_MMAP_THRESHOLD_: '65536' }, ARENA],
+  [512, 'container', { GLIBC_TUNABLES: 'glibc.malloc.mmap_threshold=131072' }, ARENA],
+  [512, 'container', { MALLOC_ARENA_MAX: '2' }, THRESHOLD],
+  [512, 'container', { GLIBC_TUNABLES: 'glibc.malloc.arena_max=2' }, THRESHOLD],
+  [512, 'container', BOTH, undefined],
+  [512, 'machine', {}, undefined],
+  [1_024, 'container', {}, undefined],
+] as const)('node: %i MiB by the %s, with %j: gets the variables %j', (mib, source, env, added) => {
+  expect(missingMallocSettings({ totalBytes: mib * 2 ** 20, source }, env)).toEqual(added)
+})
 
 test.each([
   [{}, true],
