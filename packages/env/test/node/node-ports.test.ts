@@ -179,6 +179,23 @@ describe('pino logger', () => {
     expect(stdout).toBe('done\ndone\n')
   })
 
+  testOnUnix('sh')('pino logger: to a standard error file that is full: keeps no lines', () => {
+    const compiled = resolve(__dirname, '../../dist/index.js')
+    const path = join(directory, 'full.log')
+    const program = `
+      const logger = require(${JSON.stringify(compiled)}).createLogger()
+      const heapMib = () => (gc(), process.memoryUsage().heapUsed / 2 ** 20)
+      const before = heapMib()
+      for (let index = 0; index < 4_000; index += 1) logger.info(String(index).padEnd(2_000))
+      console.log(heapMib() - before < 2)
+      logger.info('still in use')
+    `
+    const run = 'ulimit -f 16; exec "$0" --expose-gc -e "$1" 2>"$2"'
+    const args = ['-c', run, process.execPath, program, path]
+    expect(spawnSync('sh', args, { encoding: 'utf8' }).stdout).toBe('true\n')
+    expect(readFileSync(path, 'utf8')).toMatch(/^.*"event":"0 .*\n.*"event":"1 /)
+  })
+
   testIf(process.platform === 'linux', '/dev/full')(
     'pino logger: a destination that cannot be written: no harm',
     () => {

@@ -1,7 +1,7 @@
 import pino from 'pino'
 import type { LevelControl, LogFields, Logger, LogLevel } from '../../ports/logger'
 import { type LogBounds, LogFile } from './log-file'
-import { nonBlockingStandardError, STANDARD_ERROR, UnreadOutput } from './unread-output'
+import { nonBlockingStandardError, UnreadOutput } from './unread-output'
 
 /** Accepts whole lines, including the line break. */
 export interface LineOutput {
@@ -58,21 +58,11 @@ function outputAt(destination: string | LineOutput, render: (json: string) => st
 const UNBOUNDED: LogBounds = Object.freeze({ bytesMax: Number.POSITIVE_INFINITY, partsMax: 0 })
 
 function standardError(render: (json: string) => string): LineOutput {
-  const file = nonBlockingStandardError()
-  if (file === undefined) return standardErrorFile()
-  return new UnreadOutput(file, (dropped) => {
+  return new UnreadOutput(nonBlockingStandardError(), (dropped) => {
     const time = new Date().toISOString()
     const event = 'lines were dropped: nobody has read them'
     return render(`${JSON.stringify({ level: 'warn', time, pid: process.pid, dropped, event })}\n`)
   })
-}
-
-function standardErrorFile(): LineOutput {
-  const output = pino.destination({ dest: STANDARD_ERROR, sync: true })
-  // Without a listener an error here, such as a full disk, would end the process.
-  output.removeAllListeners('error')
-  output.on('error', () => {})
-  return output
 }
 
 class PinoLogger implements Logger {

@@ -1,7 +1,7 @@
 import { constants, fstatSync, openSync, writeSync } from 'node:fs'
 import { IS_WINDOWS } from '../platform'
 
-export const STANDARD_ERROR = 2
+const STANDARD_ERROR = 2
 
 /** How many bytes of lines to queue for a slow reader. Further lines are dropped. */
 const QUEUED_BYTES_MAX = 256 * 1024
@@ -13,8 +13,8 @@ const PATIENCE_MS = 5
 const EXIT_WAIT_MS = 200
 
 /**
- * Writes lines to a pipe, socket or terminal synchronously, but does not wait for its reader. Lines
- * that the reader does not take are queued. Once the queue is full, lines are dropped and counted.
+ * Writes lines to a descriptor synchronously, but does not wait for its reader. Lines that the
+ * reader does not take are queued. Once the queue is full, lines are dropped and counted.
  */
 export class UnreadOutput {
   private queue: Buffer[] = []
@@ -81,7 +81,7 @@ export class UnreadOutput {
       try {
         bytes = bytes.subarray(writeSync(this.file, bytes))
       } catch (error) {
-        // Any error but EAGAIN is taken to mean that the reader is gone. Discard the lines.
+        // After any other error the reader is gone, or the disk is full. Discard the lines.
         if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') return bytes.subarray(bytes.length)
         if (waitedMs >= patienceMs) return bytes
         waitedMs += 1
@@ -92,12 +92,10 @@ export class UnreadOutput {
   }
 }
 
-/**
- * Returns a descriptor for standard error, in non-blocking mode if the system supports that.
- * Returns undefined if standard error is a regular file, which never blocks.
- */
-export function nonBlockingStandardError(): number | undefined {
-  if (fstatSync(STANDARD_ERROR).isFile()) return undefined
+/** Returns a descriptor for standard error, in non-blocking mode if the system supports that. */
+export function nonBlockingStandardError(): number {
+  // A regular file never blocks. Opened again, it would be overwritten from its start.
+  if (fstatSync(STANDARD_ERROR).isFile()) return STANDARD_ERROR
   // On Windows the path below would name a file on the current drive.
   if (IS_WINDOWS) return process.stderr.fd
   try {
