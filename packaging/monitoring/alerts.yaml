@@ -207,6 +207,15 @@ groups:
           summary: 'replicas led by {{ $labels.instance }} were not compared for a day'
           description: Deleted keys keep their space until then. Is a node down, or the load too high?
 
+      # The series of the rule above is absent while this one is above 0.
+      - alert: CassiopeiaRepairNeverFinished
+        expr: max without (lane) (cassiopeia_repair_never_verified_partitions) > 0
+        for: 1d
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value }} partitions led by {{ $labels.instance }} have never been compared'
+          description: Deleted keys keep their space until then. Is a node down, or the load too high?
+
       - alert: CassiopeiaSweepBehind
         expr: max by (node) (cassiopeia_problem_seconds{problem="sweep-behind"}) > 3600
         labels: { severity: warning }
