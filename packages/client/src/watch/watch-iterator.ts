@@ -51,7 +51,7 @@ export abstract class WatchIterator<Event> implements AsyncIterableIterator<Even
     options: CallOptions & {
       readonly from?: string | undefined
       readonly consistency?: WatchConsistency | undefined
-      readonly onProblem?: WatchSettings['onLoginEnded']
+      readonly onProblem?: WatchSettings['onProblem']
     },
     from: string | undefined = fromOf(options),
   ) {
@@ -80,7 +80,8 @@ export abstract class WatchIterator<Event> implements AsyncIterableIterator<Even
       waitMs: WAIT_MS,
       failoverMs: Math.min(timeoutMs, WAIT_MS),
       awaitsLogin: true,
-      onLoginEnded: bindContext(onProblem),
+      outlastsOutages: onProblem !== undefined && options.timeoutMs === undefined,
+      onProblem: bindContext(onProblem),
     }
     this.requests = new WatchRequests(caller, terms, this.aborter.signal)
     this.started = this.poll()

@@ -35,8 +35,10 @@ export interface WatchSettings {
   readonly needsParents?: boolean
   /** Whether a request waits up to `timeoutMs` for new credentials when the login has ended. */
   readonly awaitsLogin?: boolean
-  /** Called once per request if the login ends. With this callback, the request waits for ever. */
-  readonly onLoginEnded?: ((error: CassioError) => void) | undefined
+  /** Whether a watch that has begun waits on after `timeoutMs`, and only calls `onProblem`. */
+  readonly outlastsOutages?: boolean
+  /** Called at most once per request. With this callback, a request waits for a login for ever. */
+  readonly onProblem?: ((error: CassioError) => void) | undefined
 }
 
 /** The fields that the answers for keys and for tables share. */
@@ -122,7 +124,7 @@ export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
     const { session } = this.caller
     const { clock } = session.ports
     const { signal } = this
-    const { timeoutMs, awaitsLogin, onLoginEnded } = this.terms
+    const { timeoutMs, awaitsLogin, outlastsOutages, onProblem } = this.terms
     const isOfTable = 'table' in this.terms.filter
     let untilMs = clock.monotonicMs() + timeoutMs
     let failoverMs = this.hasBegun ? (this.terms.failoverMs ?? 0) : 0
@@ -153,8 +155,8 @@ export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
       const { loginError } = session
       if (loginError !== undefined) {
         if (!awaitsLogin || !session.expectsLogin) throw loginError
-        if (!isReported) notify(onLoginEnded, loginError)
-        if (onLoginEnded !== undefined) untilMs = clock.monotonicMs() + timeoutMs
+        if (!isReported) notify(onProblem, loginError)
+        if (onProblem !== undefined) untilMs = clock.monotonicMs() + timeoutMs
         isReported = true
         failure = loginError
       }
@@ -164,7 +166,12 @@ export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
       const isLimited = (failure as CassioError).userLimit === 'requestsPerSecond'
       if (isLimited && this.hasBegun) untilMs = clock.monotonicMs() + timeoutMs
       untilMs = Math.max(untilMs, clock.monotonicMs() + failoverMs)
-      if (isFinal || clock.monotonicMs() >= untilMs) throw failure
+      if (isFinal) throw failure
+      if (clock.monotonicMs() >= untilMs) {
+        if (!outlastsOutages || !this.hasBegun) throw failure
+        if (!isReported) notify(onProblem, failure as CassioError)
+        isReported = true
+      }
       await pause(session.waitPorts, PAUSE_MS, signal)
     }
   }

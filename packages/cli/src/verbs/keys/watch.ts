@@ -23,7 +23,7 @@ export const watch: Verb = {
   examples: ['watch user:', 'watch --key config', 'watch --json'],
   notes:
     'Prints one change per line: key, tab, and the new value or (deleted). The watch continues when nodes fail; if ' +
-    'changes may be missing, it says so. Press Ctrl-C to end it.',
+    'changes may be missing, it says so. Press Ctrl-C to end it. With --timeout-ms, an outage of that length ends it.',
   takesConsistency: false,
   takesKeyspace: true,
   endsInOrder: true,
@@ -41,7 +41,10 @@ export const watch: Verb = {
       signal,
       keyEncoding: 'buffer',
       onProblem: ({ code, message }) =>
-        note(`waiting for new credentials: ${message}`, { type: 'problem', code, message }),
+        note(
+          `waiting for ${code === 'CASSIO_UNAUTHORIZED' ? 'new credentials' : 'the cluster'}: ${message}`,
+          { type: 'problem', code, message },
+        ),
       ...(timeoutMs !== undefined && { timeoutMs }),
       ...(prefix !== undefined && { prefix }),
       ...(key !== undefined && { key }),

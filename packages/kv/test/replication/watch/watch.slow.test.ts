@@ -277,6 +277,25 @@ describe('watch', () => {
     })
   })
 
+  test('watch: a long outage, with onProblem: waits on, unless it has a timeoutMs', async () => {
+    await withCluster({ ...three, nodes: 1 }, async (cluster) => {
+      const client = await connectClient(cluster)
+      const onProblem = jest.fn()
+      const patient = await Told.of(cluster, client, { onProblem })
+      const limited = await Told.of(cluster, client, { onProblem, timeoutMs: 5_000 })
+      cluster.kill(0)
+      await cluster.advance(70_000)
+      expect([patient.error, limited.error === undefined]).toEqual([undefined, false])
+      expect(onProblem.mock.calls).toMatchObject([[{ code: 'CASSIO_CONNECTION' }]])
+      await cluster.run(cluster.restart(0))
+      await cluster.advance(10_000)
+      await cluster.run(client.set('key', 'after'))
+      await cluster.advance(1_000)
+      expect(patient.short).toContainEqual(['key', 'after'])
+      await cluster.run(patient.watch.return())
+    })
+  })
+
   test('watch: ends by break, by its signal, and with the client', async () => {
     await withCluster(three, async (cluster) => {
       const client = await connectClient(cluster)
