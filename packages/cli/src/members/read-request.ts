@@ -3,12 +3,13 @@ import {
   invalid,
   type MembersRequest,
   parseFactors,
+  ROW_HOLDERS_MAX,
 } from '@cassiopeia/protocol'
 import { splitList } from '../commands/node-flags'
 import type { VerbInput } from '../verbs/verb'
 
-/** The largest replication factor or weight in a cluster map. The nodes check other limits. */
-const NUMBER_MAX = 255
+/** The largest weight that the command passes on. The nodes check their own limit. */
+const WEIGHT_MAX = 255
 const PLACE_SYNTAX = 'NODE=DATACENTER/RACK'
 
 /**
@@ -45,7 +46,8 @@ function readRemoval(input: VerbInput): MembersRequest {
 export function readReplicas(input: VerbInput): MembersRequest {
   const text = input.text('rf')
   if (text === undefined) return {}
-  if (!text.includes('=')) return { replicationFactor: input.wholeNumber('rf', 1, NUMBER_MAX)! }
+  if (!text.includes('='))
+    return { replicationFactor: input.wholeNumber('rf', 1, ROW_HOLDERS_MAX)! }
   try {
     return { factors: parseFactors(text) }
   } catch (error) {
@@ -123,6 +125,6 @@ function asPlace([node, text]: [string, string]): NonNullable<MembersRequest['pl
 
 function asWeight([node, text]: [string, string]): { node: string; weight: number } {
   const weight = /^\d{1,3}$/.test(text) ? Number(text) : 0
-  if (weight >= 1 && weight <= NUMBER_MAX) return { node, weight }
+  if (weight >= 1 && weight <= WEIGHT_MAX) return { node, weight }
   throw invalid(`--weight: expected a whole number from 1 for ${node}, not ${JSON.stringify(text)}`)
 }

@@ -1,6 +1,11 @@
 import { resolve } from 'node:path'
 import { shellWord } from '@cassiopeia/env'
-import { CASSANDRA_DATACENTER, CASSANDRA_PORT, CassioError } from '@cassiopeia/protocol'
+import {
+  CASSANDRA_DATACENTER,
+  CASSANDRA_PORT,
+  CassioError,
+  ROW_HOLDERS_MAX,
+} from '@cassiopeia/protocol'
 import { type Founding, foundingOf } from '../../local-cluster/founding'
 import type { ClusterPlan } from '../../local-cluster/node-arguments'
 import {
@@ -118,7 +123,7 @@ function planNodes(
   const unchanged = earlier?.nodes.length === ports.length
   const replicationFactor =
     flags.rf !== undefined
-      ? parseWholeNumber('--rf', flags.rf, 1, 255)
+      ? parseWholeNumber('--rf', flags.rf, 1, ROW_HOLDERS_MAX)
       : (founding?.replicationFactor ??
         (unchanged ? earlier.replicationFactor : Math.min(NODES_DEFAULT, ports.length)))
   if (founding !== undefined && founding.replicationFactor !== replicationFactor) {

@@ -3,6 +3,7 @@ import {
   parseDuration,
   parseFactorList,
   parseFactors,
+  ROW_HOLDERS_MAX,
 } from '@cassiopeia/protocol'
 import { parseWholeNumber } from '../flags'
 import { configError } from '../secret'
@@ -24,7 +25,7 @@ export function parseSites(text: string): string[] {
 /** Builds the node option `replicas`. `rf` is a replication factor, or a list like `east=3`. */
 export function foundingReplicas(sites: readonly string[], rf: string | undefined): string {
   if (rf?.includes('=')) return rf
-  const factor = rf === undefined ? undefined : parseWholeNumber('--rf', rf, 1, 255)
+  const factor = rf === undefined ? undefined : parseWholeNumber('--rf', rf, 1, ROW_HOLDERS_MAX)
   const factorIn = (name: string) =>
     factor ?? Math.min(FACTOR_DEFAULT, sites.filter((each) => each === name).length)
   return [...new Set(sites)].map((name) => `${name}=${factorIn(name)}`).join()
@@ -36,7 +37,7 @@ export function replicasRequest(
 ): Pick<MembersRequest, 'replicationFactor' | 'factors'> {
   if (rf === undefined) return {}
   if (rf.includes('=')) return { factors: parseForFlag('--rf', () => parseFactors(rf)) }
-  return { replicationFactor: parseWholeNumber('--rf', rf, 1, 255) }
+  return { replicationFactor: parseWholeNumber('--rf', rf, 1, ROW_HOLDERS_MAX) }
 }
 
 export function parseLatency(text: string): number {
