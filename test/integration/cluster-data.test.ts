@@ -9,6 +9,24 @@ const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
 
 describe('processes: the data of a local cluster', () => {
+  test('too little memory, then no data in any folder: the start warns, then refuses', async () => {
+    const { data, base } = await placeForCluster(cleanup)
+    const flags = ['--detach', '--data', data, '--nodes', '1', '--base-port', String(base)]
+    const stop = () => cassio(['cluster', 'stop', '--data', data], cleanup)
+    const start = (environment = {}) =>
+      cassio(['cluster', 'start', ...flags], cleanup, { environment })
+    const small = await start({ CASSIO_NODES_ON_MACHINE: '1024' })
+    expect(small.stderr).toMatch(/warning: .* each of 1024 nodes, but a node needs .*is ready/s)
+    expect((await stop()).code).toBe(0)
+
+    await rm(join(data, String(base)), { recursive: true })
+    const refused = await start()
+    expect(refused).toMatchObject({ code: 2, stderr: expect.stringContaining('nodes is gone') })
+    await rm(/for a new, empty cluster, delete '?(.*cluster\.json)/.exec(refused.stderr)![1]!)
+    expect(await start()).toMatchObject({ code: 0, stderr: expect.not.stringContaining('warning') })
+    expect((await stop()).code).toBe(0)
+  })
+
   deepTest(
     'other ports, no record, a copy, a lost node: the data is found, and nothing else is touched',
     async () => {

@@ -152,7 +152,8 @@ async function serve(
     if (node === undefined) return ExitCode.ok
     const lane = node.context.settings.lane?.index
     const address = machineAddress({ address: node.address, lane })
-    void announce(io, log, { type: 'listening', nodeId: node.nodeId, address })
+    const shortage = memory.problem !== undefined && { memoryProblem: memory.problem }
+    void announce(io, log, { type: 'listening', nodeId: node.nodeId, address, ...shortage })
     if (isFirst) tuneMemory(memory)
     // `formed` rejects if the node is closed before the cluster has formed.
     node.formed.then(

@@ -1,4 +1,4 @@
-import { readdirSync, rmSync } from 'node:fs'
+import { existsSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { nodePorts } from '@cassiopeia/env'
 import type { FoundedNode } from '@cassiopeia/server'
@@ -141,6 +141,12 @@ export function forgetUnformed(directory: string, foundings: readonly Founding[]
       rmSync(join(nodeDirectory(directory, port), 'identity'), { force: true })
     }
   }
+}
+
+/** Whether a node's folder has any of a node's files, even damaged ones. A log does not count. */
+export function hasNodeData(directory: string, port: number): boolean {
+  const folder = nodeDirectory(directory, port)
+  return ['identity', 'cluster-map', 'MANIFEST'].some((name) => existsSync(join(folder, name)))
 }
 
 function portsIn(directory: string): number[] {

@@ -64,7 +64,14 @@ export async function launch(
       processes.push(await NodeProcess.start(plan.directory, port, args, environment))
     }
     options.onStarted(processes)
-    return await untilFormed(plan, processes, options)
+    const launched = await untilFormed(plan, processes, options)
+    const shortage = processes.find((each) => each.memoryProblem)?.memoryProblem
+    if (shortage !== undefined) {
+      options.onProgress(
+        `warning: ${shortage}\n  under load the system may kill nodes; run fewer of them, or give them more memory`,
+      )
+    }
+    return launched
   } catch (error) {
     const identities = processes.map((each) => each.identity)
     await stopProcesses(identities, () => options.onProgress('killing nodes that do not stop'))

@@ -2,7 +2,13 @@ import type { WireError } from '@cassiopeia/protocol'
 
 /** Messages that a `cassio node` process sends to its parent over the IPC channel. */
 export type NodeMessage =
-  | { readonly type: 'listening'; readonly nodeId: string; readonly address: string }
+  | {
+      readonly type: 'listening'
+      readonly nodeId: string
+      readonly address: string
+      /** Present if the node has less memory than it needs. */
+      readonly memoryProblem?: string
+    }
   | { readonly type: 'formed'; readonly clusterId: string; readonly epoch: number }
   /** The cluster has removed the node, and the node exits. */
   | { readonly type: 'left'; readonly reason: string }

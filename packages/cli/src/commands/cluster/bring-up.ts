@@ -1,6 +1,11 @@
 import { shellWord } from '@cassiopeia/env'
 import { CassioError, sharedHostWarning } from '@cassiopeia/protocol'
-import { type Founding, findFoundings, forgetUnformed } from '../../local-cluster/founding'
+import {
+  type Founding,
+  findFoundings,
+  forgetUnformed,
+  hasNodeData,
+} from '../../local-cluster/founding'
 import { type Launched, launch } from '../../local-cluster/launcher'
 import type { ClusterPlan } from '../../local-cluster/node-arguments'
 import type { NodeProcess } from '../../local-cluster/node-process'
@@ -19,6 +24,7 @@ import {
   readState,
   restoreState,
   secretPath,
+  statePath,
   writeState,
 } from '../../local-cluster/state-file'
 import { isNodeRunning, stopProcesses } from '../../local-cluster/stop-processes'
@@ -78,6 +84,9 @@ export async function bringUp(
     )
   }
   const hasFormed = founding?.hasFormed === true
+  if (!hasFormed && listed.length > 0 && !listed.some((port) => hasNodeData(flags.data, port))) {
+    throw allDataGone(flags.data, listed)
+  }
   await requireFreePorts(missing, hasFormed)
   if (!hasFormed) forgetUnformed(flags.data, foundings)
   if (plan.tls) await writeTlsFiles(plan, flags, running.length > 0, io)
@@ -193,6 +202,15 @@ function describeLoss(plan: ClusterPlan, lostPorts: readonly number[]): string {
     `  if it was only moved: move it back, then cassio cluster start --detach --data ${data}`,
     `  if not: ${replacements.join(', then ')}`,
   ].join('\n')
+}
+
+/** A new cluster in the place of a lost one would look as if all keys had been deleted. */
+function allDataGone(directory: string, ports: readonly number[]): CassioError {
+  const folders = ports.map((port) => nodeDirectory(directory, port)).join(', ')
+  return configError(
+    `a cluster has run in ${directory}, but the data of all its nodes is gone (${folders})`,
+    `if it was only moved, move it back; for a new, empty cluster, delete ${shellWord(statePath(directory))}`,
+  )
 }
 
 /** The longest that the start waits for the nodes to reach each other. */
