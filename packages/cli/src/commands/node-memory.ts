@@ -2,9 +2,9 @@
  * Tunes the process of `cassio node` to the node's memory budget.
  *
  * glibc raises its mmap threshold whenever a large buffer is freed. It then allocates such buffers
- * from its heap and keeps their memory. It also spreads threads over many arenas, each of which keeps
- * what was freed in it. A small node can afford neither. Only environment variables at process start
- * can change that, so a small node restarts itself with them.
+ * from its heap and keeps their memory. It also spreads threads over many arenas, each of which
+ * keeps what was freed in it. A small node can afford neither. Only environment variables at
+ * process start can change that, so a small node restarts itself with them.
  */
 import { statSync } from 'node:fs'
 import { collectWhenIdle, keepHeapTight, type Logger, NodeUsage, usesGlibc } from '@cassiopeia/env'

@@ -52,9 +52,9 @@ export interface WatchOptions {
    */
   readonly timeoutMs?: number | undefined
   /**
-   * Called when the client's login has ended and may be renewed; the watch then waits for it without
-   * a limit. Unless `timeoutMs` is given, it is also called when no node has answered for 30 s, and
-   * a watch that has begun then waits on instead of failing.
+   * Called when the client's login has ended and may be renewed; the watch then waits for it
+   * without a limit. Unless `timeoutMs` is given, it is also called when no node has answered for
+   * 30 s, and a watch that has begun then waits on instead of failing.
    */
   readonly onProblem?: ((error: CassioError) => void) | undefined
   /** Ends the watch with CASSIO_ABORTED. */

@@ -23,9 +23,10 @@ import { majoritiesOf, nextHolders, replicasOf } from './rebalance/row-moves'
  *    They may have lost their disks too, so the node also waits until the cluster has rebuilt the
  *    partitions from them.
  *
- * In case 2, the replicas that have left since that map count as members if the cluster has accepted
- * no loss since: see `hasLostNothingSince`. Each of them has then handed its data over, or was
- * removed while the other replicas intersected every quorum. The planner refuses any other removal.
+ * In case 2, the replicas that have left since that map count as members if the cluster has
+ * accepted no loss since: see `hasLostNothingSince`. Each of them has then handed its data over, or
+ * was removed while the other replicas intersected every quorum. The planner refuses any other
+ * removal.
  *
  * The node may also delete its data if its whole datacenter was given up, as by `--lost`, and each
  * of its partitions survives in another datacenter. The operator has then accepted losing the last

@@ -291,7 +291,7 @@ function machinesIn({ members }: ClusterMap, facts: AutopilotFacts): Machine[] {
   })
 }
 
-/** The other machines in a machine's placement table, and the largest factor that uses the table. */
+/** The other machines in a machine's placement table, and the largest factor that uses it. */
 function siteOf(
   machine: Machine,
   machines: readonly Machine[],
