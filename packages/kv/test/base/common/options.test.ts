@@ -164,3 +164,8 @@ describe('node options', () => {
     for (const row of Object.values(NODE_OPTION_TABLE)) expect(row.doc).toMatch(/^[A-Z].*\.$/)
   })
 })
+
+test('node options: the replication factor has the limit of a change of members', () => {
+  expect(violations({ replicationFactor: 31 })).toBe('')
+  expect(violations({ replicationFactor: 32 })).toContain('31')
+})
