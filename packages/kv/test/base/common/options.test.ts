@@ -166,6 +166,7 @@ describe('node options', () => {
 })
 
 test('node options: the replication factor has the limit of a change of members', () => {
-  expect(violations({ replicationFactor: 31 })).toBe('')
-  expect(violations({ replicationFactor: 32 })).toContain('31')
+  const members = Array.from({ length: 32 }, (_, index) => `127.0.0.1:${9000 + index}`)
+  expect(violations({ members, replicationFactor: 31 })).toBe('')
+  expect(violations({ members, replicationFactor: 32 })).toContain('31')
 })
