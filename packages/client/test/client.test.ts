@@ -67,7 +67,7 @@ describe('client', () => {
     const before = world.all.flatMap((node) => node.requests).length
     const failing = async (call: (client: CassioClient) => Promise<unknown>) =>
       world.failure(call(client))
-    expect(await failing((c) => c.get(''))).toMatchObject({ code: 'CASSIO_KEY_TOO_LARGE' })
+    expect(await failing((c) => c.get(''))).toMatchObject({ code: 'CASSIO_INVALID' })
     expect(await failing((c) => c.get('k'.repeat(65_536)))).toMatchObject({
       code: 'CASSIO_KEY_TOO_LARGE',
     })

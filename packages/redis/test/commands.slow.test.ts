@@ -224,7 +224,7 @@ describe('resp commands', () => {
         ['GET', "ERR wrong number of arguments for 'get' command"],
       ])
       const empty = errorText(await cluster.run(client.ask('SET', '', 'v')))
-      expect(empty).toMatch(/^ERR CASSIO_KEY_TOO_LARGE the key has 0 bytes/)
+      expect(empty).toMatch(/^ERR CASSIO_INVALID the key has 0 bytes/)
       const long = errorText(await cluster.run(client.ask('GET', 'k'.repeat(65_536))))
       expect(long).toMatch(/^ERR CASSIO_KEY_TOO_LARGE the key has 65536 bytes/)
       const large = await cluster.run(client.ask('SET', 'k', Buffer.alloc(1024 * 1024 + 1)))

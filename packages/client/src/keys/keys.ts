@@ -10,8 +10,8 @@ export type Key = string | Uint8Array
 
 /**
  * @returns a copy of the key's bytes.
- * @throws TypeError when `key` is neither text nor bytes; CassioError CASSIO_KEY_TOO_LARGE outside
- *   1 to 65,535 bytes.
+ * @throws TypeError when `key` is neither text nor bytes; CassioError CASSIO_INVALID if it is
+ *   empty, CASSIO_KEY_TOO_LARGE above 65,535 bytes.
  */
 export function encodeKey(key: Key): Buffer {
   const bytes = keyBytes(key, 'key')

@@ -403,7 +403,7 @@ describe('client session', () => {
       const damaged = Buffer.from(cell)
       damaged[6] = 0x80
       const cases: [() => void, string][] = [
-        [() => wire.get(1, ''), 'CASSIO_KEY_TOO_LARGE'],
+        [() => wire.get(1, ''), 'CASSIO_INVALID'],
         [() => wire.get(1, Buffer.alloc(65_535, 1)), 'not found'],
         [() => wire.get(1, Buffer.alloc(65_536, 1)), 'CASSIO_KEY_TOO_LARGE'],
         [() => wire.get(1, 'k', { level: 0 as 1 }), 'CASSIO_INVALID'],

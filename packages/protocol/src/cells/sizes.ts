@@ -17,7 +17,7 @@ export function sizeFault(
   return valueBytes > bytesMax ? valueLengthError(valueBytes, bytesMax) : undefined
 }
 
-/** Like `sizeFault`. @throws CassioError CASSIO_KEY_TOO_LARGE, CASSIO_VALUE_TOO_LARGE. */
+/** Like `sizeFault`. @throws CassioError CASSIO_INVALID, CASSIO_KEY_TOO_LARGE, CASSIO_VALUE_TOO_LARGE. */
 export function checkSizes(
   key: Uint8Array,
   value?: Uint8Array,
@@ -28,13 +28,12 @@ export function checkSizes(
   if (fault !== undefined) throw fault
 }
 
-/** The error for an empty or too long key. The error code's default advice fits only long keys. */
+/** The error for an empty key (CASSIO_INVALID), or for one that is too long. */
 export function keyLengthError(bytes: number): CassioError {
-  return new CassioError(
-    'CASSIO_KEY_TOO_LARGE',
-    `the key has ${bytes} bytes; keys have 1 to ${KEY_BYTES_MAX}`,
-    bytes === 0 ? { advice: 'The key is empty; use one with at least one byte.' } : {},
-  )
+  const message = `the key has ${bytes} bytes; keys have 1 to ${KEY_BYTES_MAX}`
+  if (bytes > 0) return new CassioError('CASSIO_KEY_TOO_LARGE', message)
+  const advice = 'The key is empty; use one with at least one byte.'
+  return new CassioError('CASSIO_INVALID', message, { advice })
 }
 
 export function valueLengthError(bytes: number, bytesMax: number): CassioError {

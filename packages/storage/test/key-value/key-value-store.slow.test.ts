@@ -252,7 +252,7 @@ describe('key-value store: batch', () => {
     const good: BatchOperation = { type: 'set', key: 'a', value: '1' }
     const wrong = { type: 'set', key: '', value: '1' } as const
     expect(await failureOf(store.batch([good, wrong]))).toMatchObject({
-      code: 'CASSIO_KEY_TOO_LARGE',
+      code: 'CASSIO_INVALID',
     })
     expect(cells.taken).toEqual([])
     await store.batch([good])
@@ -340,8 +340,8 @@ describe('key-value store: failures', () => {
 describe('key-value store: wrong arguments', () => {
   const large = 'CASSIO_KEY_TOO_LARGE'
   test.each([
-    ['an empty text', '', { code: large, message: /has 0 bytes; keys have 1 to 65535/ }],
-    ['no bytes', Buffer.alloc(0), { code: large }],
+    ['an empty text', '', { code: 'CASSIO_INVALID', message: /has 0 bytes; keys have 1 to 65535/ }],
+    ['no bytes', Buffer.alloc(0), { code: 'CASSIO_INVALID' }],
     ['a long text', 'k'.repeat(65_536), { code: large, message: /65536 bytes/ }],
     ['long bytes', Buffer.alloc(65_536), { code: large }],
     ['text whose UTF-8 is long', 'é'.repeat(32_768), { code: large, message: /65536 bytes/ }],

@@ -132,7 +132,7 @@ export class RedisVerify {
   private async attempt(...[key, , reserve]: Parameters<Work>): Promise<void> {
     const compare = () => whileReplaced(() => this.compare(key, reserve))
     const difference = await this.retry(compare).catch((error) => {
-      const reason = reasonOf(error)
+      const reason = reasonOf(error, key)
       if (reason === undefined) throw error
       this.left.note(key, reason)
       return undefined

@@ -4,7 +4,7 @@ import { ask } from '../../../../server/test/protocols/http/http-client'
 import { withCluster } from '../../node/support'
 import { WireClient } from '../../node/wire-client'
 
-const TOO_LARGE = 'CASSIO_KEY_TOO_LARGE'
+const INVALID = 'CASSIO_INVALID'
 const TOKEN = '0'.repeat(32)
 const EMPTY = Buffer.alloc(0)
 
@@ -25,12 +25,12 @@ describe('sizes: an empty key: one code, whatever protocol it came by', () => {
         ['watch', { id: TOKEN, filter: { key: EMPTY }, answered: 0, waitMs: 0 }],
       ]
       wire.get(1, '')
-      expect(await wire.answer(1)).toBe(TOO_LARGE)
+      expect(await wire.answer(1)).toBe(INVALID)
       wire.put(1, cell)
-      expect(await wire.answer(1)).toBe(TOO_LARGE)
+      expect(await wire.answer(1)).toBe(INVALID)
       for (const [method, params] of calls) {
         wire.call(1, method, params)
-        expect([method, await wire.answer(1)]).toEqual([method, TOO_LARGE])
+        expect([method, await wire.answer(1)]).toEqual([method, INVALID])
       }
     })
   })
@@ -50,7 +50,7 @@ describe('sizes: an empty key: one code, whatever protocol it came by', () => {
       ]
       for (const [name, ...words] of commands) {
         const answer = await cluster.run(client.ask(name!, ...words))
-        expect([name, String(answer)]).toEqual([name, expect.stringContaining(TOO_LARGE)])
+        expect([name, String(answer)]).toEqual([name, expect.stringContaining(INVALID)])
       }
     })
   })
@@ -59,11 +59,11 @@ describe('sizes: an empty key: one code, whatever protocol it came by', () => {
     await withCluster({ nodes: 1, seed: 'empty keys' }, async (cluster) => {
       for (const method of ['GET', 'PUT', 'DELETE']) {
         const { status, body } = await ask(cluster, method, '/v1/keys/')
-        expect([method, status, JSON.parse(body)]).toMatchObject([method, 400, { code: TOO_LARGE }])
+        expect([method, status, JSON.parse(body)]).toMatchObject([method, 400, { code: INVALID }])
       }
       const lines = ['get', 'delete'].map((what) => `{"do":"${what}","key":""}\n`).join('')
       const { body } = await ask(cluster, 'POST', '/v1/batch', { body: lines })
-      expect(body.match(/CASSIO_[A-Z_]+/g)).toContain(TOO_LARGE)
+      expect(body.match(/CASSIO_[A-Z_]+/g)).toContain(INVALID)
     })
   })
 })
