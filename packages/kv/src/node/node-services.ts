@@ -182,6 +182,7 @@ function connectReplication({ parts, transport, all }: Wiring): Replication {
   const mover = openMover(repair, settings.moveBytesPerSecondMax, {
     loads: () => all().loads,
     ownDamage: () => parts.selfRepair.replicaDamage(),
+    diskReserveBytes: settings.diskReserveBytes,
   })
   carrier.onHintDropped = (partition) => repair.markDirty(partition)
   const { tombstones } = coordinator.shared

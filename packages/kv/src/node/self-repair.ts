@@ -3,6 +3,7 @@ import { keyspaceAt } from '@cassiopeia/protocol'
 import { type CellStore, restoreRecords } from '@cassiopeia/storage'
 import type { PeerCalls } from '../base/transport/peer-calls'
 import type { Finding } from '../cluster/health/own-problems'
+import { moveHeadroomOf } from '../cluster/members/disk-margin'
 import type { Authority } from '../cluster/topology/authority'
 import type { ClusterView } from '../cluster/topology/cluster-view'
 import { relearnVotes } from '../cluster/topology/lost-votes'
@@ -28,8 +29,9 @@ export interface SelfRepairParts {
   readonly check: DirectoryCheck
   readonly store: Pick<
     CellStore,
-    'distrust' | 'damagedFiles' | 'damagedPartitions' | 'isDiskLow' | 'flushIfLogMissing'
+    'distrust' | 'damagedFiles' | 'damagedPartitions' | 'stats' | 'flushIfLogMissing'
   >
+  readonly diskReserveBytes: number
   readonly local: Pick<LocalReplica, 'distrusted'>
   readonly repairState: Pick<RepairState, 'leave' | 'incompletePartitions'>
   readonly calls: Pick<PeerCalls, 'call'>
@@ -242,7 +244,7 @@ export class SelfRepair {
   }
 
   private async work(view: ClusterView, nowMs: number, authority: Authority): Promise<void> {
-    const { check, store, calls } = this.parts
+    const { check, store, calls, diskReserveBytes } = this.parts
     const { logger } = check.ports
     const damages = this.hasBlockDamage ? store.damagedFiles() : []
     this.hasBlockDamage = false
@@ -257,7 +259,8 @@ export class SelfRepair {
     }
     if (record.losses.length === 0) return damages.length > 0 ? check.aside.trim() : undefined
     // The former files may take the space of the rebuild. They stay until it is known to progress.
-    if (store.isDiskLow && this.left.length < this.total) await check.aside.trim(0)
+    const { headroomBytes, marginBytes } = moveHeadroomOf(store.stats(), diskReserveBytes)
+    if (headroomBytes < marginBytes && this.left.length < this.total) await check.aside.trim(0)
     const isAccepted = record.areVotesAccepted === true
     if (authority.hasLostState) await relearnVotes(authority, view, calls, isAccepted)
     const losses = record.losses.filter((loss) => {

@@ -97,7 +97,7 @@ export interface MembersPlan {
   readonly replicas: number
   /** A lower bound for `replicas`. */
   readonly leastReplicas: number
-  /** How much data will move. */
+  /** How much data will move, by its size on disk. */
   readonly bytes: number
   /** How long the move takes at the nodes' rate limit for moves, without other load. */
   readonly seconds: number
@@ -145,7 +145,7 @@ export interface PlannedMember {
   readonly address: string
   /** The name of its datacenter. Absent unless replicas are set by datacenter. */
   readonly datacenter?: string
-  /** How many bytes of data it has now. */
+  /** How many bytes its data takes on disk now. */
   readonly now: number
   /** How many it will have after the change. */
   readonly then: number
@@ -174,6 +174,8 @@ export interface MoveProgress {
     readonly node: string
     readonly replicas: number
     readonly reason: string
+    /** Set if the node answers, but its disk has too little space. */
+    readonly lacksSpace?: boolean
   }[]
   /** The unfinished steps in each datacenter. Absent unless replicas are set by datacenter. */
   readonly steps?: readonly MoveStep[]

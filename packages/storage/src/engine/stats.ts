@@ -34,11 +34,13 @@ export function statsOf(engine: StatsSources): StoreStats {
   const inMemory = sumOf(memtables, ({ memoryBytes }) => memoryBytes)
   const spare = parts.pool.bytes + engine.staging.bytes
   const { blockBytes, filterBytes, indexBytes } = cache
+  const loggedBytes = sumOf(indexes, ({ cellBytes }) => cellBytes)
   return {
     cells: sumOf(indexes, (each) => each.keys - each.localKeys) + cellsOf(infos),
     tombstones: sumOf(indexes, (each) => each.tombstones - each.localTombstones) + cellsOf(deletes),
-    cellBytes:
-      sumOf(indexes, ({ cellBytes }) => cellBytes) + sumOf(infos, ({ cellBytes }) => cellBytes),
+    cellBytes: loggedBytes + sumOf(infos, ({ cellBytes }) => cellBytes),
+    diskBytes: loggedBytes + sumOf(infos, storedBytes),
+    diskSpareBytes: space.full ? 0 : space.spareBytes,
     memoryBytes: inMemory + spare + engine.cells.bytes + blockBytes + filterBytes + indexBytes,
     memory: {
       memtables: inMemory,

@@ -44,18 +44,20 @@ export function findClusterProblems(state: ClusterState): readonly Finding[] {
     ...noQuorum(state, silent),
     ...silent.map((member) => nodeDown(member, state.silence)),
     ...differentVersions(members),
-    ...(move?.waiting ?? []).map(({ node, replicas, reason }): Finding => {
-      return {
-        kind: 'moving',
-        node,
-        message: `a change of members waits for it, with ${replicas} replicas to move: ${reason}`,
-        // The nodes that `--recover` has removed do not return, so the loss must be accepted.
-        advice:
-          state.loss?.advice ??
-          'cassio members shows how far the change is, cassio members --cancel undoes it.',
-      }
-    }),
+    ...(move?.waiting ?? []).map((waiting) => waitingMove(waiting, state)),
   ]
+}
+
+function waitingMove(waiting: MoveProgress['waiting'][number], { loss }: ClusterState): Finding {
+  const { node, replicas, reason, lacksSpace } = waiting
+  const message = `a change of members waits for it, with ${replicas} replicas to move: ${reason}`
+  // The nodes that `--recover` has removed do not return, so the loss must be accepted.
+  const advice = lacksSpace
+    ? 'Free space on its disk or enlarge the disk, and the change continues by itself. If the ' +
+      `disk cannot grow, start a node with a larger one and type: cassio members --replace ${node}=NEW`
+    : (loss?.advice ??
+      'cassio members shows how far the change is, cassio members --cancel undoes it.')
+  return { kind: 'moving', node, message, advice }
 }
 
 /** The members that do not answer. A machine stands for its lanes if none of them answers. */

@@ -14,11 +14,18 @@ import type { DatacenterSurvey } from './datacenter-survey'
 import { type FactSources, gatherFacts } from './gather-facts'
 import type { MapProposer } from './map-proposer'
 import { planChange } from './plan/plan'
+import { refuse } from './plan/plan-input'
 
 /** The pause before a refused change is planned again. Planning takes the leader's thread. */
 const RETRY_MS = 10_000
 /** The longest wait for the audit log. Its disk must not hold up the restoring of replicas. */
 const AUDIT_WAIT_MS = 2_000
+/**
+ * A change is left to the operator if a disk seems too small by more than this factor. It would
+ * probably stop halfway, with disks that are nearly full. A replacement gets the benefit of the
+ * doubt: it burdens only an empty disk, and overwritten values inflate its estimate.
+ */
+const SHORTAGE_MAX = { add: 1, remove: 1, replace: 2 }
 
 export interface AutopilotParts extends FactSources {
   readonly logger: Logger
@@ -110,7 +117,11 @@ export class Autopilot {
       let change: MapChange | undefined
       const changeIfDue = (map: ClusterMap): MapChange | undefined => {
         const current = this.decide(map).find((each) => nameOf(each) === name)
-        const found = current && planChange(map, current.request!, { ...facts, keepsReserve: true })
+        const found = current && planChange(map, current.request!, facts)
+        const shortage = found?.shortages.find(
+          ({ factor }) => factor > SHORTAGE_MAX[current!.action],
+        )
+        if (shortage !== undefined) throw refuse(shortage.note)
         change = current?.inMs === 0 ? found!.change : undefined
         return change
       }

@@ -1,10 +1,12 @@
-import type { ClusterMap, MoveProgress } from '@cassiopeia/protocol'
+import { type ClusterMap, type MoveProgress, sum, sumOf } from '@cassiopeia/protocol'
 import type { MemberLoads } from '../gossip/member-loads'
 import type { ClusterView } from '../topology/cluster-view'
+import { reportedSpaceOf } from './disk-margin'
 import { isSameChange, type PlanProgress, PlanProgressCount } from './plan/plan-progress'
 
 /** Rates are averages over this time. */
 const WINDOW_MS = 15_000
+const NO_SPACE = 'its disk has too little space: enlarge the disk, or replace the node'
 
 interface Sample {
   readonly atMs: number
@@ -41,9 +43,7 @@ export class MoveWatch {
     this.count(map)
     const { done } = this.of(map)
     const bytes = map.members.map(({ id }) => this.loads.of(id)?.movedBytes ?? 0)
-    const movedBytes = this.loads.areCurrent
-      ? bytes.reduce((sum, each) => sum + each, 0)
-      : undefined
+    const movedBytes = this.loads.areCurrent ? sum(bytes) : undefined
     this.samples.push({ atMs: nowMs, done, movedBytes })
     while (this.samples[0]!.atMs < nowMs - WINDOW_MS) this.samples.shift()
   }
@@ -57,22 +57,34 @@ export class MoveWatch {
   progressOf(map: ClusterMap): MoveProgress | null {
     if (!isMoving(map)) return null
     const { total, done, waiting, steps } = this.of(map)
-    const doneRate = this.perSecond('done')
-    const view = this.view()!
+    const blocked = [...waiting].flatMap(([seat, left]) => this.obstacleAt(map, seat, left) ?? [])
+    // An average would go on showing the rate from before the move came to a stop.
+    const standsStill =
+      blocked.length > 0 &&
+      sumOf(blocked, ({ replicas }) => replicas) === sum([...waiting.values()])
+    const doneRate = standsStill ? 0 : this.perSecond('done')
     return {
       total,
       done,
-      bytesPerSecond: Math.round(this.perSecond('movedBytes')),
+      bytesPerSecond: standsStill ? 0 : Math.round(this.perSecond('movedBytes')),
       secondsLeft: doneRate > 0 ? Math.ceil((total - done) / doneRate) : -1,
-      waiting: [...waiting]
-        .filter(([seat]) => !view.isLive(seat))
-        .map(([seat, replicas]) => ({
-          node: view.addressOf(seat),
-          replicas,
-          reason: 'it does not answer',
-        })),
+      waiting: blocked,
       ...(steps && { steps }),
     }
+  }
+
+  /** Says why a node does not receive all of the `left` replicas; undefined if it does. */
+  private obstacleAt(
+    map: ClusterMap,
+    seat: number,
+    left: number,
+  ): MoveProgress['waiting'][number] | undefined {
+    const view = this.view()!
+    const node = view.addressOf(seat)
+    if (!view.isLive(seat)) return { node, replicas: left, reason: 'it does not answer' }
+    const { isOutOfSpace, oversized } = reportedSpaceOf(this.loads.of(map.seats[seat]!))
+    const replicas = isOutOfSpace ? left : Math.min(left, oversized.length)
+    return replicas === 0 ? undefined : { node, replicas, reason: NO_SPACE, lacksSpace: true }
   }
 
   private perSecond(figure: 'done' | 'movedBytes'): number {

@@ -60,6 +60,7 @@ export class CellCopier {
         const { looked, cells, bytes, cut } = await blaming(from, sent)
         if (cut !== undefined) await this.stream(work, from, to, cut)
         watch.onCopied(cells, bytes)
+        if (to.includes(this.context.own)) watch.admit?.(work.partition, bytes)
         at += looked
       }
       return
@@ -211,6 +212,7 @@ export class CellCopier {
     const { plan, sizes, watch } = this.context
     for (const cells of inBatches(all, sizes.messageBytes)) {
       const call = { epoch: plan.epoch, partition, cells }
+      if (to.includes(this.context.own)) watch.admit?.(partition, totalLength(cells))
       await Promise.all(to.map((each) => blaming(each, each.peer.apply(call))))
       watch.onCopied(cells.length, totalLength(cells))
     }

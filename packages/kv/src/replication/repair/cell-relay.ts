@@ -341,9 +341,9 @@ const RATE_SHARE = 1 / 8
 const WHOLE_FACTOR = 8
 
 /**
- * Adapts the size of the messages that carry cells between datacenters. Heartbeats and clients'
- * writes wait behind these messages, so the messages must be small on a slow link. On a fast link
- * they must be large, because each costs a round trip. Pure.
+ * Adapts the size of the messages that carry cells in moves and between datacenters. Heartbeats and
+ * clients' writes wait behind these messages, so the messages must be small on a slow link. On a
+ * fast link they must be large, because each costs a round trip. Pure.
  */
 export class LinkBatches {
   bytes: number

@@ -72,6 +72,8 @@ export interface PartitionOutcome {
 export interface SessionWatch {
   onDiffered(partitions: number): void
   onCopied(cells: number, bytes: number): void
+  /** Called with the bytes that are copied to this node. It throws to block their partition. */
+  admit?(partition: number, bytes: number): void
   /** Counts the keys that were copied because only some replicas had a cell above the cutoff. */
   onOvertaken?(keys: number): void
   /** Counts the versions of keys that were hashed, or compared one by one. */

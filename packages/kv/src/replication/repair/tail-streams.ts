@@ -45,6 +45,8 @@ interface ReceiveOptions {
   readonly provenMs?: number | undefined
   /** Called after each page. It may delay the next one. */
   readonly onPage: (bytes: number, tookMs: number) => Promise<void> | undefined
+  /** Limits the size of the next page from this datacenter. */
+  readonly bytesMax?: () => number
 }
 
 /**
@@ -124,7 +126,8 @@ export class TailStreams implements Streams {
   }
 
   /** Steps 2 and 3, for a tail that is known to be needed. @throws SourceFailure, CassioError */
-  async receive(from: number, tail: Tail, { provenMs, onPage }: ReceiveOptions): Promise<void> {
+  async receive(from: number, tail: Tail, options: ReceiveOptions): Promise<void> {
+    const { provenMs, onPage, bytesMax: wantedBytes = () => Infinity } = options
     const { calls, limits, ports } = this.parts
     const view = this.parts.view()
     const source = TAILS.remote(calls, view.peers[from])
@@ -134,7 +137,7 @@ export class TailStreams implements Streams {
     try {
       for (let page = 0; ; ) {
         const startedMs = ports.clock.monotonicMs()
-        const bytesMax = Math.min(limits.streamBytes, isRemote ? this.link.bytes : Infinity)
+        const bytesMax = Math.min(limits.streamBytes, isRemote ? this.link.bytes : wantedBytes())
         const answer = await source.tail({ ...call, page, bytesMax }).catch(SourceFailure.of)
         const tookMs = ports.clock.monotonicMs() - startedMs
         const isFailure = answer instanceof Error

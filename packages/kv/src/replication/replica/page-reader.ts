@@ -152,7 +152,7 @@ export function answerPage(
   if (method !== 'page' && method !== 'page-by-key') return undefined
   const request = parsePageParams(params)
   const read = method === 'page' ? readPage : readPageByKey
-  return read(store, request, bytesMax, tombstones)
+  return read(store, request, Math.min(bytesMax, request.bytesMax ?? bytesMax), tombstones)
 }
 
 /** Validates the parameters that another node has sent. @throws CassioError CASSIO_INVALID. */
@@ -167,6 +167,7 @@ export function parsePageParams(params: unknown): PageParams {
         Number.isInteger(partition) && partition >= 0 && (i === 0 || partition > all[i - 1]),
     ) &&
     Number.isInteger(page.wholeBytesMax ?? 0) &&
+    (page.bytesMax === undefined || (Number.isInteger(page.bytesMax) && page.bytesMax >= 1)) &&
     Number.isInteger(page.limit) &&
     page.limit! >= 1 &&
     page.limit! <= PAGE_CELLS_MAX &&

@@ -52,6 +52,7 @@ export interface MoverPorts {
   readonly operations: () => number
   readonly loads: () => Pick<MemberLoads, 'of' | 'refresh'>
   readonly bytesPerSecondMax: number
+  readonly diskReserveBytes: number
   readonly limits: RepairLimits
   readonly tuning: Tuning | undefined
 }

@@ -3,6 +3,7 @@ import { isBusyWith } from '../../base/common/busy'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import type { RepairService } from '../repair/repair-service'
 import { ClientActivity } from './client-activity'
+import { DiskGuard } from './disk-guard'
 import type { MoverPorts } from './mover-ports'
 import { leadsMove, MovingPartitions } from './moving-partitions'
 import { Pace } from './pace'
@@ -52,8 +53,9 @@ const LATER_MS = 1_000
  * late. Also rejected: sending whole SSTables, because each holds a range of partitions, of which
  * the joining node needs only some.
  *
- * `MovingPartitions` lists the work, and `Pace` limits how fast it is done. docs/internals/moving.md
- * shows why no write is lost, and why no deleted value comes back.
+ * `MovingPartitions` lists the work, `Pace` limits how fast it is done, and `DiskGuard` stops it
+ * before the disk is full. docs/internals/moving.md shows why no write is lost, and why no deleted
+ * value comes back.
  */
 export class Mover {
   /**
@@ -63,6 +65,7 @@ export class Mover {
   onReport: (report: MoveReport) => Promise<void> = async () => {}
   private readonly rows: MovingPartitions
   private readonly pace: Pace
+  private readonly guard: DiskGuard
   private readonly loops: readonly WorkLoop[]
   private reportedMs = Number.NEGATIVE_INFINITY
 
@@ -78,9 +81,10 @@ export class Mover {
     const isIdle = () => activity.isIdle(this.rows.view!.map.members, clock.monotonicMs())
     this.pace = new Pace(bytesPerSecondMax, isBusy, clock, timers, isIdle)
     const wake = (): void => this.wake()
+    this.guard = new DiskGuard(this.rows, ports, wake)
     const opener = new PartitionOpener(this.rows, ports, wake)
-    const copier = new PartitionCopier(this.rows, ports, this.pace, wake)
-    const comparer = new PartitionComparer(this.rows, ports, this.pace, wake)
+    const copier = new PartitionCopier(this.rows, ports, this.pace, this.guard, wake)
+    const comparer = new PartitionComparer(this.rows, ports, this.pace, this.guard, wake)
     const prover = new PartitionProver(this.rows, ports, this.pace, wake)
     this.loops = [
       this.loop('partitions cannot be emptied or opened', opener.step),
@@ -92,6 +96,7 @@ export class Mover {
       ),
       this.loop('filled partitions cannot be proven', prover.step),
       this.loop('moved partitions cannot be reported', this.report),
+      this.loop('the free space cannot be checked', this.guard.step),
     ]
   }
 
@@ -103,6 +108,11 @@ export class Mover {
   /** The rate of `movedBytes` over the last seconds. */
   get bytesPerSecond(): number {
     return this.pace.bytesPerSecond
+  }
+
+  /** Says which partitions the disk has no space for. It is part of this node's heartbeats. */
+  get spaceLoad(): DiskGuard['load'] {
+    return this.guard.load
   }
 
   /**
@@ -134,7 +144,9 @@ export class Mover {
     const own = ready.filter(({ row }) => leadsMove(this.rows.view!, row))
     // Every node stores each change of the map, so rows are reported in few, large groups.
     const nowMs = this.ports.clock.monotonicMs()
-    const hasWork = (['copy', 'compare'] as const).some((work) => this.rows.waiting(work, 1)[0])
+    const hasWork = (['copy', 'compare'] as const).some((work) =>
+      this.rows.waiting(work, 1).some((task) => !this.guard.blocks(task)),
+    )
     if (own.length > 0 && (!hasWork || nowMs - this.reportedMs >= LATER_MS)) {
       this.reportedMs = nowMs
       await this.onReport({
@@ -149,7 +161,7 @@ export class Mover {
 export function openMover(
   repair: RepairService,
   bytesPerSecondMax: number,
-  node: Pick<MoverPorts, 'loads' | 'ownDamage'>,
+  node: Pick<MoverPorts, 'loads' | 'ownDamage' | 'diskReserveBytes'>,
 ): Mover {
   const { store, local, state, calls, counters, operations, ports } = repair.parts
   const { clock, timers, random, logger, tuning } = ports

@@ -8,6 +8,7 @@ import { RepairSession } from '../repair/repair-session'
 import type { SessionWatch } from '../repair/session-plan'
 import { comparisonSet } from './comparison-set'
 import { type DamageSurvey, surveyDamage, unfitHolders } from './damage-survey'
+import type { DiskGuard } from './disk-guard'
 import type { MoverPorts } from './mover-ports'
 import { isUrgent, leadsMove, type MovingPartitions, type PartitionTask } from './moving-partitions'
 import type { Pace } from './pace'
@@ -63,6 +64,7 @@ export class PartitionComparer {
     private readonly rows: MovingPartitions,
     private readonly ports: MoverPorts,
     private readonly pace: Pace,
+    private readonly guard: DiskGuard,
     private readonly onCompared: () => void,
   ) {
     this.batchMax = tuningOf(ports).threshold('moves.compared-partitions', BATCH_MAX, 8)
@@ -100,7 +102,7 @@ export class PartitionComparer {
     for (const usesAvoided of [false, true]) {
       for (const task of waiting) {
         if (batch.size >= this.batchSize) break
-        if (this.taken.has(task)) continue
+        if (this.taken.has(task) || this.guard.blocks(task)) continue
         const others = leadsMove(view, task.row)
           ? this.othersOf(view, task, usesAvoided, survey)
           : undefined
@@ -207,6 +209,10 @@ export class PartitionComparer {
         keys += more
       },
       onCopied: (_cells, bytes) => this.count(bytes),
+      admit: (partition, bytes) => {
+        const task = tasks.find((each) => each.partition === partition)!
+        if (task.row.move!.joiner === view.ownIndex) this.guard.admit(task, bytes)
+      },
     }
     const outcomes = await new RepairSession(own, plan, watch, this.ports.limits).run()
     // The copied cells must be durable before this node counts for consistency levels.

@@ -9,10 +9,13 @@ import {
   shareCqlPartition,
 } from '@cassiopeia/protocol'
 import { usesShortcut } from '../../base/common/shortcuts'
+import type { PeerLink } from '../../base/transport/peer-link'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { parsePageAnswer } from '../coordinator/scans/scan-messages'
+import { LinkBatches } from '../repair/cell-relay'
 import { PAGE_CELLS_MAX } from '../replica/page-reader'
 import { cqlPartitionEnd } from '../statement-copies/whole-rule'
+import type { DiskGuard } from './disk-guard'
 import type { MoverPorts } from './mover-ports'
 import { isUrgent, type MovingPartitions, type PartitionTask } from './moving-partitions'
 import type { Pace } from './pace'
@@ -25,7 +28,7 @@ const BATCH_MAX = 64
 const STAGED_BYTES_MIN = 128 * 1024
 /** Staged cells are committed at the end of a partition once they have this size. */
 const STAGED_BYTES = 16 * 1024 * 1024
-/** A page's time limit. It doubles with each failure, because the link may just be slow. */
+/** A page's time limit. It doubles with each failure: one large value may need that long. */
 const PAGE_MS = 10_000
 const PAGE_MS_MAX = 80_000
 /** Each replica in this datacenter is asked this many times before a remote replica is asked. */
@@ -43,6 +46,8 @@ const NEAR_ATTEMPTS = 3
 export class PartitionCopier {
   /** The tasks of running batches. */
   private readonly taken = new Set<PartitionTask>()
+  /** Sizes the pages from this datacenter, so that they arrive in time on a slow link too. */
+  private readonly link = new LinkBatches(Infinity)
   /** Whether copying is on. It is only a shortcut: the comparison would find the cells too. */
   private readonly isUsed: boolean
   private readonly ingests: boolean
@@ -55,6 +60,7 @@ export class PartitionCopier {
     private readonly rows: MovingPartitions,
     private readonly ports: MoverPorts,
     private readonly pace: Pace,
+    private readonly guard: DiskGuard,
     private readonly onCopied: () => void,
   ) {
     this.isUsed = usesShortcut(ports, 'moves.copy')
@@ -67,7 +73,9 @@ export class PartitionCopier {
 
   readonly step = async (): Promise<StepResult> => {
     const view = this.rows.view!
-    const waiting = this.rows.waiting('copy').filter((task) => !this.taken.has(task))
+    const waiting = this.rows
+      .waiting('copy')
+      .filter((task) => !this.taken.has(task) && !this.guard.blocks(task))
     if (waiting.length === 0) return 'idle'
     const skipped = this.isUsed ? [] : waiting.filter(({ row }) => row.scheme === undefined)
     if (skipped.length > 0) {
@@ -104,7 +112,7 @@ export class PartitionCopier {
     staged: StagedCopy,
   ): Promise<void> {
     invariant(source !== this.rows.view!.ownIndex, 'a joiner copies from another node')
-    const { calls, clock, store, relay } = this.ports
+    const { clock, store, relay, limits } = this.ports
     let left = batch
     let afterKey: Buffer | undefined
     const refused = new Map<PartitionTask, Error>()
@@ -123,7 +131,7 @@ export class PartitionCopier {
       const view = this.rows.view!
       const peer = view.peers[source]
       if (peer === undefined) break
-      const request: PageParams = {
+      const request = {
         epoch: view.map.epoch,
         partitions: left.map(({ partition }) => partition),
         ...(afterKey && { afterKey }),
@@ -131,18 +139,24 @@ export class PartitionCopier {
         keysOnly: false,
         packed: true,
         withHidden: true,
-        wholeBytesMax: this.ports.limits.wholeBytes,
-      }
+        wholeBytesMax: Math.min(limits.wholeBytes, this.link.wholeBytesMax),
+      } satisfies PageParams
       const startedMs = clock.monotonicMs()
       const isRemote = view.isRemote(source)
-      const timeoutMs = Math.min(PAGE_MS * 2 ** left[0]!.failures, PAGE_MS_MAX)
-      const answer = isRemote
-        ? await relay().fetchPage(view, source, request)
-        : await calls.call(peer, 'page', request, timeoutMs)
-      const page = parsePageAnswer(answer)
+      const page = isRemote
+        ? parsePageAnswer(await relay().fetchPage(view, source, request))
+        : await this.fetchPage(peer, request, left[0]!.failures)
+      const firstWithCells = page.ends.length === 0 ? -1 : page.ends.readUInt32BE(0)
+      const task = left.find(({ partition }) => partition === firstWithCells)
+      try {
+        if (task !== undefined) this.guard.admit(task, page.cells.length)
+      } catch (error) {
+        if (arrived.length > 0) await commit()
+        throw error
+      }
       const { until } = page
       const cut = until?.isCut === true ? until : undefined
-      const isLarge = staged.bytes + page.cells.length >= this.stagedBytesMin
+      const isLarge = until !== undefined || staged.bytes + page.cells.length >= this.stagedBytesMin
       const isStaged = this.ingests && isLarge && !view.hasDatacenters
       await this.write(left, page, cut?.afterKey, refused, isStaged ? staged : undefined)
       const done = left.filter(
@@ -158,15 +172,41 @@ export class PartitionCopier {
       await rest(page.cells.length, clock.monotonicMs() - startedMs)
       if (cut === undefined || left.length === 0 || !this.rows.isCurrent(left[0]!)) continue
       const { partition, afterKey: key } = cut
+      const streamed = left[0]!
       const onPage = (bytes: number, tookMs: number) => {
+        if (!isRemote) this.link.note(bytes, tookMs)
+        this.guard.admit(streamed, bytes)
         this.ports.counters.bytesMoved += bytes
         return rest(bytes, tookMs)
       }
       const all = { epoch: request.epoch, partition, key, fromMs: 0, aboveMs: 0 }
-      await this.ports.streams().receive(source, all, { onPage })
+      await this.ports.streams().receive(source, all, { onPage, bytesMax: () => this.pageBytesMax })
       afterKey = cqlPartitionEnd(key)
     }
     for (const error of refused.values()) throw error
+  }
+
+  private get pageBytesMax(): number {
+    return Math.max(1, Math.min(this.link.bytes, this.guard.pageBytesMax))
+  }
+
+  private async fetchPage(
+    peer: PeerLink,
+    request: PageParams,
+    failures: number,
+  ): Promise<PackedPage> {
+    const { calls, clock } = this.ports
+    const timeoutMs = Math.min(PAGE_MS * 2 ** failures, PAGE_MS_MAX)
+    const startedMs = clock.monotonicMs()
+    let bytes = 0
+    try {
+      const call = { ...request, bytesMax: this.pageBytesMax }
+      const page = parsePageAnswer(await calls.call(peer, 'page', call, timeoutMs))
+      bytes = page.cells.length
+      return page
+    } finally {
+      this.link.note(bytes, clock.monotonicMs() - startedMs)
+    }
   }
 
   /**

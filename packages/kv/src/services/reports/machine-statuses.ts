@@ -51,6 +51,7 @@ function addLoads(lanes: readonly MemberStatus[]): NodeLoad | null {
   return {
     keys: total((load) => load.keys),
     cellBytes: total((load) => load.cellBytes),
+    diskBytes: total((load) => load.diskBytes ?? load.cellBytes),
     memoryBytes: total((load) => load.memoryBytes),
     logBytes: total((load) => load.logBytes),
     requests: total((load) => load.requests),

@@ -111,7 +111,7 @@ export interface LoadSources {
   readonly counters: Pick<Counters, 'requests'>
   readonly hints: Pick<Hints, 'bytes'>
   readonly repair: Pick<RepairService, 'unverifiedMs'>
-  readonly mover: Pick<Mover, 'movedBytes'>
+  readonly mover: Pick<Mover, 'movedBytes' | 'spaceLoad'>
   readonly identity: Pick<NodeIdentity, 'diskMark'>
 }
 
@@ -119,16 +119,18 @@ export interface LoadSources {
 export function nodeLoad(sources: LoadSources, problems: readonly Problem[]): NodeLoad {
   const { store, counters, hints, repair, mover, identity } = sources
   const stats = store.stats()
-  const { cells, tombstones, cellBytes, memoryBytes, logBytes, diskFreeBytes } = stats
+  const { cells, tombstones, cellBytes, diskBytes, memoryBytes, logBytes, diskFreeBytes } = stats
   return {
     keys: cells - tombstones,
     cellBytes,
+    diskBytes,
     memoryBytes,
     logBytes,
     requests: counters.requests,
     hintBytes: hints.bytes,
     unverifiedMs: repair.unverifiedMs,
     movedBytes: mover.movedBytes,
+    ...mover.spaceLoad,
     diskMark: identity.diskMark.value,
     ...(diskFreeBytes === undefined ? {} : { freeBytes: diskFreeBytes }),
     ...(problems.length === 0 ? {} : { problems }),

@@ -6,8 +6,8 @@
  * 3. Remove: a machine has been dead for `removeDeadAfterMs`.
  *
  * A change is an ordinary request without `acceptLoss` or factors. So the planner refuses it if it
- * would lose writes, leave too few nodes, or fill a disk. This file has only the rules that the
- * planner leaves to an operator's judgement.
+ * would lose writes or leave too few nodes, and `DiskGuard` keeps it from filling a disk. This file
+ * has only the rules that the planner leaves to an operator's judgement.
  *
  * A wrong removal costs a copy of the machine's data, and the writes at ONE that only it has. So
  * time counts towards a removal only while the evidence is good:

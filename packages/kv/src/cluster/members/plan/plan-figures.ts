@@ -38,7 +38,8 @@ interface Moves {
 }
 
 /**
- * Estimates how much data a change will move, as if all partitions of a keyspace had the same size.
+ * Estimates how much data a change will move, in bytes on disk, as if all partitions of a keyspace
+ * had the same size.
  */
 export function planFigures(
   map: ClusterMap,
@@ -57,8 +58,13 @@ export function planFigures(
     }
   })
   const members = plannedMembers(map, target, bytes, facts)
-  const most = Math.max(...members.map((member) => member.in))
-  const mostRemote = Math.max(...bytes.remote) / (facts.remoteBytesPerSecondMax ?? Infinity)
+  // Cells cross the network without compression.
+  const sentBytes = sum(map.members.map(({ id }) => facts.load(id)?.cellBytes ?? 0))
+  const storedBytes = sum(map.members.map(({ id }) => diskBytesOf(facts, id) ?? 0))
+  const expansion = storedBytes === 0 ? 1 : sentBytes / storedBytes
+  const most = expansion * Math.max(...members.map((member) => member.in))
+  const mostRemote =
+    (expansion * Math.max(...bytes.remote)) / (facts.remoteBytesPerSecondMax ?? Infinity)
   return {
     members,
     replicas,
@@ -110,7 +116,7 @@ function plannedMembers(
   const machines = machinesOf(map.members)
   const bytesOf = ({ id }: ClusterMember) => {
     const seat = map.seats.indexOf(id)
-    const now = facts.load(id)?.cellBytes ?? Math.round(held[seat]!)
+    const now = diskBytesOf(facts, id) ?? Math.round(held[seat]!)
     const goes = held[seat] === 0 ? 0 : Math.round((now * outgoing[seat]!) / held[seat]!)
     return { now, comes: Math.round(incoming[seat]!), goes }
   }
@@ -133,6 +139,11 @@ function plannedMembers(
       isMember: next.has(id) && next.get(id)!.phase !== 'draining',
     }
   })
+}
+
+function diskBytesOf(facts: PlanFacts, id: string): number | undefined {
+  const load = facts.load(id)
+  return load?.diskBytes ?? load?.cellBytes
 }
 
 /** The free space of a machine's disk, which each of its lanes reports in full. */
@@ -230,11 +241,11 @@ function partitionSizes(map: ClusterMap, counted: readonly Counted[], facts: Pla
   let bytes = 0
   let weighed = 0
   for (const { id } of map.members) {
-    const load = facts.load(id)
+    const own = diskBytesOf(facts, id)
     const seat = map.seats.indexOf(id)
     const held = sum(counted.map(({ moves }, at) => moves.held[seat]! * weights[at]!))
-    if (load === undefined || held === 0) continue
-    bytes += load.cellBytes
+    if (own === undefined || held === 0) continue
+    bytes += own
     weighed += held
   }
   return weights.map((weight) => (weighed === 0 ? 0 : (bytes * weight) / weighed))

@@ -7,6 +7,7 @@ import {
   type MembersRequest,
   machineAddress,
   machinesOf,
+  type NodeLoad,
 } from '@cassiopeia/protocol'
 import { datacentersOf } from './replications'
 
@@ -94,15 +95,13 @@ export interface PlanFacts {
   /** Whether the node with this seat (member number) answers. */
   isLive(seat: number): boolean
   /** undefined if the node has not reported its load. */
-  load(id: string): { readonly cellBytes: number; readonly freeBytes?: number } | undefined
+  load(id: string): Pick<NodeLoad, 'cellBytes' | 'diskBytes' | 'freeBytes'> | undefined
   /** The rate at which a node may receive data. */
   readonly bytesPerSecondMax: number
   /** The rate at which a node may receive data from other datacenters. */
   readonly remoteBytesPerSecondMax?: number
   /** With less free space than this, a node refuses writes. */
   readonly diskReserveBytes?: number
-  /** Whether every disk must keep that reserve. An operator may choose to use it. */
-  readonly keepsReserve?: boolean
   /** The sizes of the keyspaces by their ids. Without them, all count as equally large. */
   readonly keyspaceBytes?: ReadonlyMap<number, number> | undefined
   /** The usual round trip from one datacenter to another; undefined if it was not measured. */

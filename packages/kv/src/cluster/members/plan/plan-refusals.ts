@@ -1,16 +1,10 @@
 import {
   type ClusterMap,
-  formatBytes,
   formatDuration,
-  type MembersPlan,
   type MembersRequest,
-  machineAddress,
-  machinesOf,
   ROW_HOLDERS_MAX,
-  sum,
 } from '@cassiopeia/protocol'
 import { describeLosses, type Losses } from './losses'
-import { freeBytesOf } from './plan-figures'
 import type { PlanFacts } from './plan-input'
 import { listOf, namesDatacenter, refuse } from './plan-input'
 import {
@@ -157,41 +151,6 @@ export function refuseLoss(map: ClusterMap, losses: Losses, silences: readonly s
   throw refuse(`${parts.join(', ')}: ${danger}. ${start} --accept-loss`)
 }
 
-/**
- * @param present The plan of the change that is under way. The new `plan` may be meant to relieve a
- * full node, so it is accepted if it sends that node no more data than `present` does.
- * @throws CassioError CASSIO_REFUSED when a machine would receive more than its disk has space for.
- * What moves between its lanes counts too, because only later merges free the former copy.
- */
-export function refuseFullDisks(
-  map: ClusterMap,
-  plan: MembersPlan,
-  present: MembersPlan | undefined,
-  facts: Pick<PlanFacts, 'load' | 'diskReserveBytes' | 'keepsReserve'>,
-): void {
-  for (const lanes of machinesOf(map.members).values()) {
-    const ids = new Set(lanes.map(({ id }) => id))
-    const incomingOf = ({ members }: MembersPlan) =>
-      sum(members.filter(({ id }) => ids.has(id)).map((member) => member.in))
-    const incoming = incomingOf(plan)
-    const freeBytes = freeBytesOf(lanes, facts)
-    const hasLanes = lanes.length > 1
-    // All machines may split at once. If that used up their reserves, no replica would take writes.
-    const keepsReserve = hasLanes || facts.keepsReserve
-    const needed = incoming + (keepsReserve && incoming > 0 ? (facts.diskReserveBytes ?? 0) : 0)
-    if (freeBytes === undefined || needed <= freeBytes) continue
-    if (present !== undefined && incoming <= incomingOf(present)) continue
-    const address = machineAddress(lanes[0]!)
-    const needs = `${address} would need ${sizeText(needed)} and has ${sizeText(freeBytes)} free`
-    const note = hasLanes ? '. Data that moves between its lanes is stored twice for a while' : ''
-    throw refuse(`${needs}: add more nodes, or lower its --weight${note}`)
-  }
-}
-
 function count(number: number, noun: string): string {
   return `${number} ${noun}${number === 1 ? '' : 's'}`
-}
-
-function sizeText(bytes: number): string {
-  return formatBytes(bytes, ['MiB', 'GiB'], (count) => count.toFixed(1))
 }

@@ -23,7 +23,7 @@ export interface PickLimits {
  *
  * Rows are grouped by how many live replicas they lack. Each group has one queue for each *joiner*,
  * the node that is to receive the row. There may be tens of thousands of rows, so the queues are
- * kept between calls, until a node falls silent or comes back.
+ * kept between calls, until a node falls silent, runs out of space, or recovers.
  */
 export class MoveQueues {
   private groups: Map<number, Queue>[] = []
@@ -31,7 +31,7 @@ export class MoveQueues {
   private planned: number[] = []
   /** By partition: the joiner for which the row was queued last. */
   private readonly joiners = new Map<number, number>()
-  /** Identifies the target placement and the live nodes for which the queues were built. */
+  /** Identifies the target placement and the states of the nodes for which the queues were built. */
   private madeFor = ''
 
   pick(misplaced: MisplacedRows, nodes: NodeLiveness, limits: PickLimits): Map<number, RowMove> {
@@ -61,7 +61,11 @@ export class MoveQueues {
           move !== undefined || difference.steps !== undefined,
           'a queued row can move to the node that it is queued for',
         )
-        if (move === undefined || nodes.stalledMs({ ...difference.row, move }) > 0) {
+        if (
+          move === undefined ||
+          nodes.stalledMs({ ...difference.row, move }) > 0 ||
+          nodes.lacksSpace(partition, move)
+        ) {
           stalled += 1
           continue
         }
@@ -75,8 +79,8 @@ export class MoveQueues {
   }
 
   private arrange(misplaced: MisplacedRows, nodes: NodeLiveness): void {
-    const live = nodes.silences.map((silence) => (silence === 0 ? 1 : 0))
-    const madeFor = `${misplaced.goalsSeen} ${live.join('')}`
+    const states = nodes.silences.map((_, seat) => +nodes.isLive(seat) + +nodes.takesData(seat))
+    const madeFor = `${misplaced.goalsSeen} ${states.join('')}`
     const changed = misplaced.takeChanged()
     if (madeFor === this.madeFor) {
       for (const partition of changed) this.queue(misplaced, nodes, partition)
@@ -85,7 +89,7 @@ export class MoveQueues {
     this.madeFor = madeFor
     this.groups = []
     this.joiners.clear()
-    this.planned = live.map(() => 0)
+    this.planned = states.map(() => 0)
     for (const partition of misplaced.waiting.keys()) this.queue(misplaced, nodes, partition)
   }
 
@@ -224,7 +228,7 @@ interface MoveSeats {
  * 4. a leaver that is being drained, then any leaver;
  * 5. the joiner with the least load.
  *
- * @param joiners The candidates; silent ones are skipped. -1 stands for no joiner.
+ * @param joiners The candidates; those that take no data are skipped. -1 stands for no joiner.
  * @param loads By seat.
  * @returns undefined if the row has to wait.
  */
@@ -243,7 +247,7 @@ function nextExchange(
     const isPossible =
       joiner < 0
         ? surplus.length > missing.length
-        : missing.includes(joiner) && nodes.isLive(joiner)
+        : missing.includes(joiner) && nodes.takesData(joiner)
     if (!isPossible) continue
     for (const leaver of leavers) {
       const isAllowed =

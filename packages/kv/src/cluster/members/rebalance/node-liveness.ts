@@ -1,5 +1,6 @@
-import { type ClusterMap, type ReplicaRow, replicaBits } from '@cassiopeia/protocol'
+import { type ClusterMap, type ReplicaRow, type RowMove, replicaBits } from '@cassiopeia/protocol'
 import { sitesOf } from '../../topology/cluster-view'
+import type { ReportedSpace } from '../disk-margin'
 import { Handover } from './handover'
 import { MachineRule } from './machine-rule'
 import type { Racks } from './rack-spread'
@@ -15,10 +16,12 @@ export interface RebalancerFacts {
    * vote. If this method is absent, no node counts as a voter.
    */
   isVoter?(seat: number): boolean
+  /** What the node has reported about its disk. If this method is absent, all disks have space. */
+  spaceOf?(seat: number): ReportedSpace
 }
 
 /**
- * A snapshot of the members' liveness and racks, for one decision of the `Rebalancer`. This class
+ * A snapshot of the members' liveness, racks and disks, for one decision of the `Rebalancer`. This class
  * detects no failures itself: `gossip/` does.
  */
 export class NodeLiveness {
@@ -32,6 +35,7 @@ export class NodeLiveness {
   readonly racks: Racks
   readonly machines: MachineRule
   readonly siteOf: SiteOf
+  private readonly spaces: readonly (ReportedSpace | undefined)[]
 
   constructor(map: ClusterMap, facts: RebalancerFacts) {
     const { members, seats } = map
@@ -45,10 +49,23 @@ export class NodeLiveness {
     const racks = new Map(members.map(({ id, rack }) => [id, rack]))
     this.racks = seats.map((id) => racks.get(id))
     this.machines = new MachineRule(map)
+    this.spaces = seats.map((_, seat) => facts.spaceOf?.(seat))
   }
 
   isLive(seat: number): boolean {
     return this.silences[seat] === 0
+  }
+
+  /** Whether partitions may begin to move to this node. */
+  takesData(seat: number): boolean {
+    return this.isLive(seat) && this.spaces[seat]?.isOutOfSpace !== true
+  }
+
+  /** Whether the joiner cannot finish this move. Beyond the copy, a move needs little space. */
+  lacksSpace(partition: number, { joiner, stage }: RowMove): boolean {
+    const space = this.spaces[joiner]
+    if (space === undefined) return false
+    return (space.isOutOfSpace && stage === 'copying') || space.oversized.includes(partition)
   }
 
   isMember(seat: number): boolean {

@@ -56,7 +56,8 @@ const SCALE_MAX = 8
  * Each call of `next` returns one change of the cluster map, made in these steps:
  *
  * 1. Advance: a row goes to the next stage of its move once the node that carries out the move has
- *    reported. If too many of the row's replicas are silent, the row goes back.
+ *    reported. If too many of the row's replicas are silent, or the joining node's disk has no
+ *    space for it, the row goes back.
  * 2. Mend: a row that has lost most of its holders for good continues with those that are left. A
  *    row that already has the right holders gets the new replication factor.
  * 3. Open: other rows begin to move, those with the fewest live replicas first.
@@ -174,9 +175,10 @@ export class Rebalancer {
       if (this.misplaced.mending.has(partition)) continue
       const { row } = difference
       const isEviction = this.evictions.get(partition) === map.versions[partition]
-      const next = isWanted(difference, nodes, isEviction)
-        ? this.stepOf(row, nodes, this.isReported(map, partition, row))
-        : atRest(row)
+      const isReported = this.isReported(map, partition, row)
+      const fits = isReported || !nodes.lacksSpace(partition, row.move!)
+      const goesOn = fits && isWanted(difference, nodes, isEviction)
+      const next = goesOn ? this.stepOf(row, nodes, isReported) : atRest(row)
       if (next !== undefined) rows.push([partition, next])
     }
     return rows

@@ -169,7 +169,7 @@ describe('plans with machines', () => {
     expect(acceptLossCommand({ ...map, members })).toBe('cassio members --rf 1 --accept-loss')
   })
 
-  it('free space: enough for each lane but not for all: refused', () => {
+  it('free space: enough for each lane but not for all: the plan says so', () => {
     const map = withCores(makeMap('hij'), 'h', 4)
     const planWith = (freeBytes: number) =>
       planChange(
@@ -177,7 +177,7 @@ describe('plans with machines', () => {
         { add: ['h'] },
         { ...factsOf(map, { cellBytes: 2 ** 30, freeBytes }), diskReserveBytes: 2 ** 25 },
       ).plan
-    expect(() => planWith(2 ** 29)).toThrow('h:1 would need 800.0 MiB and has 512.0 MiB free')
+    expect(planWith(2 ** 29).notes![0]).toMatch(/^h:1 would need .* and has 512.0 MiB free/)
     expect(planWith(2 ** 30).members.every(({ freeThen }) => freeThen === 2 ** 30)).toBe(true)
   })
 })

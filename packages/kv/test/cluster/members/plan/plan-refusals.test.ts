@@ -93,31 +93,27 @@ describe('plan: refused, with what to do instead', () => {
     expect(one.members).toHaveLength(4)
   })
 
-  it('a disk too small: refused, unless the change makes it no worse', () => {
+  it('a disk seems too small: the plan says so, unless the change makes it no worse', () => {
     const facts = factsOf(grown, { cellBytes: 4 * GIB, freeBytes: 2 * GIB })
-    expect(() => planChange(grown, { add: ['d:1'] }, facts)).toThrow(
-      refusedWith(
-        'd:1 would need 3.0 GiB and has 2.0 GiB free: add more nodes, or lower its --weight',
-      ),
-    )
+    expect(planChange(grown, { add: ['d:1'] }, facts).plan.notes).toEqual([
+      expect.stringMatching(/^d:1 would need about 3.2 GiB and has 2.0 GiB free: enlarge its disk/),
+    ])
     const moving = planned(grown, { add: ['d:1'] })
     const isFull = (id: string) => id === makeMember('d').id
     const load = (id: string) => ({ cellBytes: 4 * GIB, freeBytes: (isFull(id) ? 2 : 9) * GIB })
-    const { plan } = planChange(moving, { add: ['e:1'] }, { ...factsOf(moving), load })
-    const relieved = plan.members.find(({ id }) => isFull(id))!
-    expect(relieved.in).toBeGreaterThan(2 * GIB)
-    expect(relieved.in).toBeLessThan(2.5 * GIB)
+    const { plan, shortages } = planChange(moving, { add: ['e:1'] }, { ...factsOf(moving), load })
+    expect(plan.members.find(({ id }) => isFull(id))!.in).toBeGreaterThan(2 * GIB)
+    expect(shortages).toEqual([])
   })
 
-  it('a disk would lose its reserve: only an automatic change is refused', () => {
-    const facts = {
-      ...factsOf(grown, { cellBytes: 4 * GIB, freeBytes: 3.5 * GIB }),
-      diskReserveBytes: GIB,
+  it('compressed data: sizes are those on disk, and the time is that of the cells', () => {
+    const planWith = (diskBytes: number) => {
+      const load = () => ({ cellBytes: 4 * GIB, diskBytes, freeBytes: 2 * GIB })
+      return planChange(grown, { add: ['d:1'] }, { ...factsOf(grown), load }).plan
     }
-    expect(() => planChange(grown, { add: ['d:1'] }, facts)).not.toThrow()
-    expect(() => planChange(grown, { add: ['d:1'] }, { ...facts, keepsReserve: true })).toThrow(
-      'd:1 would need 4.0 GiB',
-    )
+    const [plain, compressed] = [planWith(4 * GIB), planWith(GIB)]
+    expect(compressed).toMatchObject({ bytes: plain.bytes / 4, seconds: plain.seconds })
+    expect(compressed.notes).toBeUndefined()
   })
 
   it.each([
