@@ -39,7 +39,6 @@ const WORDS: Readonly<Record<string, readonly string[]>> = {
   option: 'SAMPLES samples FOO'.split(' '),
   hello: '2 3 4 x 0 -2 99999999999999999999'.split(' '),
   user: 'default admin x'.split(' '),
-  database: '0 -1 99 x 2147483647 2147483648 -2147483649 99999999999999999999'.split(' '),
   name: ['me', 'you', 'a b', 'x\n', '\x7f', 'a-b'],
   score: '0 1 2.5 -3 inf -inf +inf (1 (2 nan x 1e3 .5 100'.split(' '),
   lex: '- + [a [b (b [ ( a x'.split(' '),
@@ -79,7 +78,7 @@ const FORMS = `
   expire <key> <ex> [<condition>]*|pexpire <key> <px> [<condition>]*|expireat <key> <exat> [<condition>]*
   pexpireat <key> <pxat> [<condition>]*|persist <key>|ttl <key>|pttl <key>|expiretime <key>|pexpiretime <key>
   keys <pattern>|scan 0 count 1000 [match <pattern>] [type <type>]|scan 0 count 1000 x
-  scan 0 count 0|scan x [<set>]*|ping [<value>]*|echo <value>|select <database>
+  scan 0 count 0|scan x [<set>]*|ping [<value>]*|echo <value>
   client getname|client setname <name>|client id <value>|client list <filter> [<filter>]*|client foo
   memory usage <key> [<option> <number>]*|memory usage <key> <option>|memory foo|config get <name>
   hello <hello>|hello <hello> [setname <name>] [auth <user> <value>] [<set>]*|auth <value> [<value>]*

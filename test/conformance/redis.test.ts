@@ -15,7 +15,7 @@ const PASSWORD = 'a-secret-of-some-length'
 const SAME = `
   PING | PING hello | PING a b | ECHO hello | ECHO | UNWATCH | EXEC | EXEC x | DISCARD | MULTI x | WATCH
   WATCH w | SET w 1 | EXEC | MULTI | GET w | EXEC | DEL w | XADD w 0 a b c | XADD w 0 a b | EXISTS w
-  SELECT 0 | SELECT 100 | SELECT x | CLIENT GETNAME
+  SELECT 100 | SELECT -1 | SELECT x | SELECT 2147483648 | SELECT 0 | CLIENT GETNAME
   CLIENT SETNAME me | CLIENT GETNAME | CLIENT SETNAME | CLIENT FOO | CONFIG FOO | CONFIG | COMMAND FOO
   CONFIG GET save | CONFIG GET nothing | AUTH x | AUTH user x | AUTH default x | AUTH a b c
   HELLO 4 | HELLO x | HELLO 3 FOO | HELLO 3 AUTH x y | HELLO 3 SETNAME
@@ -77,6 +77,7 @@ const DIFFERENT: readonly (readonly [request: string, redis: unknown, ours: unkn
   ['SET n 1', 'OK', 'OK'],
   ['GEOADD x 1 2 m', 1, 'ERR CASSIO_INVALID GEOADD is not supported by Cassiopeia'],
   ['SELECT 1', 'OK', 'ERR DB index is out of range'],
+  ['GET n', null, expect.stringContaining('could not be selected')],
   ['SELECT 0', 'OK', 'OK'],
   ['SCAN 5000000', ['0', ['n', 'x']], 'ERR invalid cursor'],
 ]

@@ -190,11 +190,6 @@ function stored(keys, valueBytes) {
   }
 }
 
-const hotScript = (isSpread) =>
-  byRedis('a script on two hot keys', { nodes: 3, callers: 24, isSpread }, (redis) =>
-    redis.eval(TWO_KEYS, 2, 'a', 'b'),
-  )
-
 const raiseHot = (client, _, caller) =>
   client.transaction(async (transaction) => {
     transaction.set('hot', ((await transaction.get('hot')) ?? 0) + 1)
@@ -273,8 +268,14 @@ const WORKLOADS = {
     { nodes: 1, callers: 64 },
     (client, serial) => client.increment(`n${serial % 10_000}`),
   ),
-  'transactions.batches': hotScript(false),
-  'transactions.pass-on': hotScript(true),
+  'transactions.batches': byRedis('a script on two hot keys', { nodes: 3, callers: 24 }, (redis) =>
+    redis.eval(TWO_KEYS, 2, 'a', 'b'),
+  ),
+  'transactions.pass-on': byRedis(
+    'a MULTI on two hot keys',
+    { nodes: 3, callers: 24, isSpread: true },
+    (redis) => redis.multi().incr('a').incr('b').exec(),
+  ),
   'transactions.read-at-hand': byRedis(
     'a script that follows a chain of eight keys',
     {

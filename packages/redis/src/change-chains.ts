@@ -1,6 +1,6 @@
 import { checkWaiting, type KeyOperation } from '@cassiopeia/kv'
 import type { CommandSpec } from './command'
-import { changeKey, forward, wordsOf } from './forwarding'
+import { changeKey, forward, toForward } from './forwarding'
 import { bytesIn, type Reply } from './protocol/reply'
 import { replyErrorOf } from './protocol/reply-errors'
 import type { RequestReader } from './protocol/request-reader'
@@ -130,7 +130,7 @@ export class ChangeChains {
       return keyService.updateInOrder(key, operations, bytesIn, mayBeIdle, session.level, session)
     }
     const forwarder = (deadlineMs: number) => {
-      const commands = links.map(({ spec, args }) => wordsOf(session, spec, args))
+      const commands = links.map(({ spec, args }) => toForward(session, spec, args))
       return forward(session, { commands }, deadlineMs, [key]) as
         | Promise<readonly Reply[]>
         | undefined

@@ -13,12 +13,12 @@ import { FORWARDED_BYTES_MAX } from './resp-gateway'
  * Forwards Redis commands to another node, which runs them in `commands/forwarded-commands.ts`.
  * There are two reasons to forward:
  * - When several nodes keep changing the same keys, their atomic operations interrupt each other.
- *   So one node executes all these operations.
- * - A node outside the keys' home datacenters forwards all changes.
+ *   So one node executes these operations.
+ * - A node whose rounds would cross datacenters forwards all changes to the key's leader.
  *
- * Pops are forwarded only for the second reason, because their elements are lost if the other node
- * dies before it answers. Across datacenters there is no choice: competing rounds would time out,
- * which loses elements even in a healthy cluster.
+ * If the other node dies before it answers, the replies are lost. So a command whose reply may be
+ * the last copy of some data (`mayTakeData`) is forwarded only for the second reason. There it has
+ * no choice: competing rounds would time out, which loses elements even in a healthy cluster.
  *
  * The client must not notice the forwarding. So the other node only changes the keys, and returns
  * all other effects: the replies, the messages that scripts have published, and which keys have
@@ -55,8 +55,8 @@ export interface ForwardedCommands {
 export interface Origin {
   readonly maxValueBytes: number
   /**
-   * The number of subscribers of each channel. Absent if no script seems to publish, or if there
-   * are more than `CHANNELS_MAX` channels or patterns.
+   * The number of subscribers of each channel. Absent if no command is a script, or if there are
+   * more than `CHANNELS_MAX` channels or patterns.
    */
   readonly channels?: Counts | undefined
   /** The same for patterns. */
@@ -75,18 +75,23 @@ export interface ForwardedAnswer {
 /** The overhead that is counted for each forwarded word, key or reply, besides its size. */
 export const PART_BYTES = 16
 const CHANNELS_MAX = 256
-const PUBLISHES = /publish/i
-const POPS = /^(?:b?(?:[lr]pop|[lz]mpop|zpop(?:min|max))|spop|getdel)$/
-const READS = /^(?:get|h(?:get|mget|getall|vals)|l(?:index|range)|smembers|[xz](?:rev)?range\w*)$/
-const REMOVALS = /^(?:del|unlink|hdel|ltrim|xtrim|zremrange\w+)$/
-/** Commands that a script names in quotes: those that take a job, and those that store one. */
-const SCRIPT_TAKES = /['"](?:[lrs]pop|[lz]mpop|zpop(?:min|max)|getdel|ltrim|zrem\w*)['"]/i
-const SCRIPT_STORES = /['"](?:\w*push|\w*move|[sxz]add|hm?set)['"]/i
-const NO_ACK = 'NOACK'
+/** Writes that reply with what they remove or overwrite, or that also serve as reads. */
+const TAKES = /^(?:b?(?:[lr]pop|[lz]mpop|zpop(?:min|max))|spop|get(?:del|set|ex)|bitfield|sort)$/
+/** Writes that do so only with an option. */
+const TAKING_OPTIONS: ReadonlyMap<string, string> = new Map([
+  ['set', 'GET'],
+  ['xreadgroup', 'NOACK'],
+])
+
+/** A command, and the words with which another node executes it. */
+export interface CommandToForward {
+  readonly spec: Pick<CommandSpec, 'name' | 'flags' | 'group'>
+  readonly words: Words
+}
 
 interface CommandsToForward extends Partial<Pick<ForwardedCommands, 'watched' | 'isTransaction'>> {
   /** An entry is undefined if that command cannot be forwarded. */
-  readonly commands: readonly (Words | undefined)[]
+  readonly commands: readonly (CommandToForward | undefined)[]
   /** Defaults to the caller's level. */
   readonly level?: ConsistencyCode | undefined
 }
@@ -98,17 +103,17 @@ interface CommandsToForward extends Partial<Pick<ForwardedCommands, 'watched' | 
  */
 export function forward(
   caller: Caller,
-  { commands, watched = [], isTransaction = false, level = caller.level }: CommandsToForward,
+  { commands: given, watched = [], isTransaction = false, level = caller.level }: CommandsToForward,
   deadlineMs: number,
   keys: readonly Buffer[],
 ): Promise<readonly Reply[] | undefined> | undefined {
   const { gateway, version, login, keyspace } = caller
-  if (!commands.every((words) => words !== undefined)) return undefined
-  const pops = commands.some(isPop) || (isTransaction && readsAndRemoves(commands))
-  if (pops && !isFar(caller, keys)) return undefined
-  const patterns = commands.some(mayPublish)
-    ? gateway.channels.patternCounts(CHANNELS_MAX)
-    : undefined
+  if (!given.every((each) => each !== undefined)) return undefined
+  const scope = { keys, keyspaceId: keyspace?.id ?? 0 }
+  if (given.some(mayTakeData) && !gateway.keyService.isFar(scope)) return undefined
+  const commands = given.map(({ words }) => words)
+  const hasScript = given.some(({ spec }) => spec.group === 'scripting')
+  const patterns = hasScript ? gateway.channels.patternCounts(CHANNELS_MAX) : undefined
   const channels = patterns && gateway.channels.counts(CHANNELS_MAX)
   const named = [...watched, ...(channels ?? []), ...(patterns ?? [])].map(([name]) => name)
   const bytes = forwardedBytes(commands.flat()) + forwardedBytes(named)
@@ -130,10 +135,10 @@ export function forward(
     ...forwarded,
   }
   const params = login.isUnchecked ? withoutLogin : { ...withoutLogin, login: login.forwarded() }
-  const homeRequest = { keys, keyspaceId: keyspace?.id, level, deadlineMs }
+  const homeRequest = { ...scope, level, deadlineMs }
   return gateway.forwarder.runOnce({ method: 'resp', params, homeRequest, bytes })?.then(
-    (given) => {
-      const { replies, messages, changed } = parseAnswer(given, commands.length)
+    (answer) => {
+      const { replies, messages, changed } = parseAnswer(answer, commands.length)
       for (const key of changed) gateway.waiters.wake(key)
       for (const [channel, message] of messages) void gateway.publish(channel, message)
       return replies?.map((reply) =>
@@ -141,8 +146,7 @@ export function forward(
       )
     },
     (error: unknown) => {
-      const isLost = !(error instanceof NotForwarded) && commands.some(mayPublish)
-      if (isLost) gateway.remoteSubscribers.onMessagesLost()
+      if (hasScript && !(error instanceof NotForwarded)) gateway.remoteSubscribers.onMessagesLost()
       throw error
     },
   )
@@ -152,41 +156,16 @@ export function forwardedBytes(parts: readonly Buffer[]): number {
   return parts.reduce((sum, { length }) => sum + length + PART_BYTES, 0)
 }
 
-/** Whether the Paxos rounds of this node for these keys would cross datacenters. */
-function isFar({ gateway }: Caller, keys: readonly Buffer[]): boolean {
-  const { home } = gateway.node.coordinator
-  return home !== undefined && (home.leaderFor(keys) !== undefined || home.isAnyAway({ keys }))
-}
-
-/** Whether a command removes something that only its reply holds afterwards. */
-function isPop([name, ...args]: Words): boolean {
-  const text = name!.toString('latin1')
-  if (text === 'eval') return isPoppingScript(args[0]!.toString('latin1'))
-  return POPS.test(text) || (text === 'xreadgroup' && args.some(isNoAck))
-}
-
-/** A script that also stores something is taken to keep its job elsewhere, as BullMQ's do. */
-function isPoppingScript(source: string): boolean {
-  return SCRIPT_TAKES.test(source) && !SCRIPT_STORES.test(source)
-}
-
-/** Whether commands pop in two steps, as LRANGE and then LTRIM of one key do. */
-function readsAndRemoves(commands: readonly Words[]): boolean {
-  const read = new Set<string>()
-  return commands.some(([name, key]) => {
-    const text = name!.toString('latin1')
-    if (READS.test(text)) read.add(key!.toString('latin1'))
-    return REMOVALS.test(text) && read.has(key!.toString('latin1'))
-  })
-}
-
-function isNoAck(word: Buffer): boolean {
-  return word.length === NO_ACK.length && word.toString('latin1').toUpperCase() === NO_ACK
-}
-
-/** Guesses whether a script publishes. If a forwarded one is missed, the other node declines. */
-export function mayPublish([name, source]: Words): boolean {
-  return name!.includes('eval') && PUBLISHES.test(source!.toString('latin1'))
+/**
+ * Whether a command's reply may be the last copy of some data. Any script may pop. A read counts
+ * too, because the client may have sent the removal right behind it, as with LRANGE and LTRIM.
+ */
+function mayTakeData({ spec: { name, flags, group }, words }: CommandToForward): boolean {
+  if (group === 'scripting' || !flags.includes('write') || TAKES.test(name)) return true
+  const option = TAKING_OPTIONS.get(name)
+  return words.some(
+    (word) => word.length === option?.length && word.toString('latin1').toUpperCase() === option,
+  )
 }
 
 /** @throws CassioError CASSIO_PROTOCOL. */
@@ -206,9 +185,15 @@ function parseAnswer(given: unknown, count: number): ForwardedAnswer {
   throw new CassioError('CASSIO_PROTOCOL', 'the answer is malformed', { applied: 'unknown' })
 }
 
-/** Returns the words that are sent to forward a command; undefined if it cannot be forwarded. */
-export function wordsOf(caller: Caller, spec: CommandSpec, args: Words): Words | undefined {
-  return spec.forwardedAs ? spec.forwardedAs(caller, args) : [Buffer.from(spec.name), ...args]
+/** Returns undefined if the command cannot be forwarded. */
+export function toForward(
+  caller: Caller,
+  spec: CommandSpec,
+  args: Words,
+): CommandToForward | undefined {
+  const { forwardedAs } = spec
+  const words = forwardedAs ? forwardedAs(caller, args) : [Buffer.from(spec.name), ...args]
+  return words && { spec, words }
 }
 
 /** Forwards a single command. The promise rejects if the command fails. */
@@ -216,7 +201,7 @@ export type Forwarder = Elsewhere<Reply>
 
 export function forwarderFor(caller: Caller, spec: CommandSpec, args: Words): Forwarder {
   return (deadlineMs, keys) =>
-    forward(caller, { commands: [wordsOf(caller, spec, args)] }, deadlineMs, keys)?.then(
+    forward(caller, { commands: [toForward(caller, spec, args)] }, deadlineMs, keys)?.then(
       (replies) => {
         const reply = replies![0]
         if (reply instanceof ReplyError) throw reply

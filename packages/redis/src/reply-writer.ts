@@ -264,13 +264,6 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
     return Math.max(0, outputBytes - this.gateway.unreadMessages.settle(this))
   }
 
-  /** Sends a message that the client did not request. */
-  push(reply: Reply): void {
-    if (this.owner.closed) return
-    this.out.write(encodeReply(reply, this.owner.version))
-    this.owner.requestFlush()
-  }
-
   /** Passes the answers that are ready to the operating system. */
   writeToSocket(): void {
     const { connection, out } = this

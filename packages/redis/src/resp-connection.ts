@@ -14,7 +14,7 @@ import {
 import type { CassioError } from '@cassiopeia/protocol'
 import { ClientState } from './client-state'
 import type { FindCommand } from './command'
-import { type Reply, ReplyError } from './protocol/reply'
+import { ReplyError } from './protocol/reply'
 import { closingError } from './protocol/reply-errors'
 import { EVERY_KEY } from './protocol/reply-order'
 import { type BacklogOwner, RequestBacklog } from './protocol/request-backlog'
@@ -242,10 +242,6 @@ export class RespConnection
     const { repeatedLines } = this.gateway
     repeatedLines.warn('connection dropped: it does not read', { remote: this.remote })
     this.destroy()
-  }
-
-  push(reply: Reply): void {
-    this.writer.push(reply)
   }
 
   deliver(message: Message): void {

@@ -148,8 +148,6 @@ export class RespGateway {
   readonly forwardedAnswerBytesMax: number
   /** The total size of the answers to forwarded commands that still wait for their commit. */
   forwardedAnswerBytes = 0
-  /** The pops of blocking commands that are not yet answered or undone. A stop waits for them. */
-  popsInFlight = 0
   /** The clients that have not authenticated yet, each with a timer that disconnects it. */
   private readonly anonymous = new Map<ConnectedClient, Timer>()
   private lastId = 0

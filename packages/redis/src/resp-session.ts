@@ -19,7 +19,6 @@ export interface RespSession extends ConnectedClient {
   transaction: OpenMulti | undefined
   executing: OpenMulti | undefined
   refuseAnonymous(text: string): ReplyError
-  push(reply: Reply): void
   reset(): void
   drop(message?: string): void
 }

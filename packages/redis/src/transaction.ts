@@ -18,7 +18,7 @@ import {
 } from '@cassiopeia/protocol'
 import { checkCommand, checkKey } from './check-command'
 import { Command, type MultiKeyOperation } from './command'
-import { forward, mayPublish, wordsOf } from './forwarding'
+import { forward, toForward } from './forwarding'
 import { forEach, ReplySizeLimit } from './key-batch'
 import { CommandRunner, keysOf, operationOf } from './multi-key-command'
 import { bytesIn, NO_ARRAY, type Reply, ReplyError } from './protocol/reply'
@@ -291,7 +291,7 @@ export class Transaction {
           )
         )
       })
-    const early = earlyMessages(session, this.queue)
+    const early = earlyMessages(this.queue)
     const publish = (channel: Buffer, message: Buffer): void => {
       this.sent ??= new Map()
       this.sent.set(message, session.gateway.publish(channel, message, isLocalLevel(level)))
@@ -388,7 +388,7 @@ function forwardAll(
   deadlineMs: number,
   keys: readonly Buffer[],
 ): Promise<readonly Reply[] | undefined> | undefined {
-  const commands = queued.map(({ command, args }) => wordsOf(session, command.spec, args))
+  const commands = queued.map(({ command, args }) => toForward(session, command.spec, args))
   const versions = [...watched].map(
     ([name, before]) => [Buffer.from(name, 'latin1'), before] as const,
   )
@@ -397,18 +397,15 @@ function forwardAll(
 }
 
 /**
- * Returns the arguments of each PUBLISH that precedes a publishing script, by its index. A script's
+ * Returns the arguments of each PUBLISH that precedes a script, by its index. A script's
  * messages are sent with the commit, so these must be too.
  */
-function earlyMessages(session: RespSession, queue: readonly Queued[]): Map<number, Buffer[]> {
+function earlyMessages(queue: readonly Queued[]): Map<number, Buffer[]> {
   const early = new Map<number, Buffer[]>()
   const isMessage = ({ command, args }: Queued) =>
     command.spec.name === 'publish' && args[0]!.length <= CHANNEL_BYTES_MAX
   if (!queue.some(isMessage)) return early
-  const end = queue.findLastIndex(({ command: { spec }, args }) => {
-    const words = spec.group === 'scripting' ? wordsOf(session, spec, args) : undefined
-    return words !== undefined && mayPublish(words)
-  })
+  const end = queue.findLastIndex(({ command }) => command.spec.name.startsWith('eval'))
   for (let i = 0; i < end; i += 1) if (isMessage(queue[i]!)) early.set(i, queue[i]!.args)
   return early
 }

@@ -231,28 +231,6 @@ describe('resp: hashes, lists, sets and sorted sets', () => {
     },
   )
 
-  test('resp: a client pops an element, and closes before the answer: it is put back', async () => {
-    await withCluster({ nodes: 3, seed: 8, node: FEW }, async (cluster) => {
-      const source = await RespClient.dial(cluster)
-      // The answer has not been sent by then.
-      for (const node of [0, 1, 2]) cluster.machine(node).disk.faults.slowFactor = 50
-      for (let afterMs = 1; afterMs <= 5; afterMs += 0.5) {
-        const worker = await RespClient.dial(cluster, 0, `worker-${afterMs}`)
-        await cluster.run(source.ask('RPUSH', 'q', 'a', 'job'))
-        const received = worker.received
-        worker.write(encodeRequest(['BRPOP', 'q', 0]))
-        await cluster.advance(afterMs)
-        worker.destroy()
-        await cluster.advance(1_000)
-        expect(worker.received).toBe(received)
-        await expectAnswers(cluster, source, [
-          ['LRANGE q 0 -1', ['a', 'job']],
-          ['DEL q', 1],
-        ])
-      }
-    })
-  })
-
   test('resp: a node stops while clients wait: they get what comes, or are disconnected', async () => {
     await withCluster({ nodes: 3, seed: 9, node: FEW }, async (cluster) => {
       const source = await RespClient.dial(cluster, 1)

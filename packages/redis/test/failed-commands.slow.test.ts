@@ -53,22 +53,25 @@ describe('resp: commands on which later ones rely', () => {
       expect((await ann.pipeline(['MULTI', 'WATCH my:k', 'PING', 'EXEC'])).at(-1)).toEqual(['PONG'])
     }))
 
-  test('resp: SELECT of a missing keyspace: no key is served until the next SELECT', () =>
+  test.each([0, 1])('resp: SELECT fails, %d keyspaces: no key is served until the next', (count) =>
     withRedisUsers(async ({ cluster, root }) => {
-      await createKeyspaces(cluster, 'shop')
+      if (count > 0) await createKeyspaces(cluster, 'shop')
       await root.expect(['SET k 0', 'OK'])
       const refused = expect.stringMatching(/^ERR CASSIO_NO_KEYSPACE .* could not be selected/)
       const lines = ['SET k 1', 'MSET k 1', 'GET k', 'DEL k', 'FLUSHDB', 'DBSIZE', 'EVAL return 0']
-      for (const name of ['2', 'shpo']) {
+      for (const name of ['2', '64', '-1', '9999999999', 'shpo']) {
         const [, ...answers] = await root.pipeline([`SELECT ${name}`, ...lines, 'PING'])
         expect(answers).toEqual([...lines.map(() => refused), 'PONG'])
         expect(await execAfter(root)).toMatch(/^EXECABORT/)
-        await root.expect(['SELECT 0', 'OK'], ['GET k', '0'])
+        await root.expect(['SELECT 0', 'OK'])
+        const inMulti = await root.pipeline(['MULTI', `SELECT ${name}`, 'FLUSHDB', 'EXEC'])
+        expect(inMulti.at(-1)).toMatch(/^EXECABORT/)
+        const script = "redis.pcall('select', ARGV[1]) return redis.call('del', 'k')"
+        expect(await root.ask(['EVAL', script, '0', name])).toMatch(/CASSIO_NO_KEYSPACE/)
+        await root.expect(['GET k', '0'])
       }
-      // These fail in Redis too.
-      await root.expect(['SELECT -1', /out of range/], ['SELECT 1000', /out of range/])
-      await root.expect(['GET k', '0'])
-    }))
+    }),
+  )
 
   test.each([
     ['AUTH', `AUTH ann ${passwordOf('ann')}`],

@@ -3,8 +3,7 @@ import { deepTest } from '../../../test/tiers'
 import { Forwarder } from '../../kv/src/replication/paxos/forwarder'
 import { withCluster } from '../../kv/test/node/support'
 import { withScene } from '../../kv/test/replication/paxos/home/home-scene'
-import { createKeyspaces, editKeyspace } from '../../server/test/protocols/keyspace-support'
-import { encodeRequest, RespClient } from './resp-client'
+import { RespClient } from './resp-client'
 
 afterEach(() => jest.restoreAllMocks())
 
@@ -48,39 +47,6 @@ test('resp: workers outside the home: each job comes once, without an error', ()
     }
   }))
 
-deepTest.each([
-  ['above the quota', 1],
-  ['without a quota', 0],
-])('resp: workers outside the home go while others pop, %s: no job is lost', (_, quotaBytes) =>
-  withScene(async (scene, cluster) => {
-    await createKeyspaces(cluster, 'shop')
-    const [steady, leaving] = [[] as RespClient[], [] as RespClient[]]
-    for (let i = 0; i < 6; i += 1) steady.push(await scene.dial('east', i % 3))
-    for (let i = 0; i < 6; i += 1) leaving.push(await scene.dial('west', i % 3))
-    const east = await scene.redis('east')
-    await east('SELECT', 'shop')
-    for (const worker of [...steady, ...leaving]) await cluster.run(worker.ask('SELECT', 'shop'))
-    await east('RPUSH', 'low', ...Array.from({ length: 1_500 }, (_, i) => i))
-    if (quotaBytes > 0) await editKeyspace(cluster, { action: 'change', name: 'shop', quotaBytes })
-    await cluster.advance(5_000)
-    expect(String(await east('SET', 'new', 1))).toMatch(quotaBytes > 0 ? /OOM/ : /OK/)
-    let [taken, isOver] = [0, false]
-    const work = async (worker: RespClient) => {
-      for (; !isOver; await worker.ask('BLPOP', 'none', 0.03)) {
-        if (Array.isArray(await worker.ask('BRPOP', 'low', 0.5))) taken += 1
-      }
-    }
-    const working = Promise.all(steady.map(work))
-    for (const worker of leaving) worker.write(encodeRequest(['BRPOP', 'low', 0]))
-    await cluster.advance(20)
-    for (const worker of leaving) worker.destroy()
-    await cluster.advance(4_000)
-    isOver = true
-    await cluster.run(working)
-    expect(taken + Number(await east('LLEN', 'low'))).toBe(1_500)
-  }),
-)
-
 test('resp: BLPOP of 10,000 keys: an earlier key that is filled late goes first', () =>
   withCluster({ nodes: 1, seed: 1, node: { partitionBits: 10 } }, async (cluster) => {
     const [worker, other] = [await RespClient.dial(cluster), await RespClient.dial(cluster)]
@@ -96,19 +62,19 @@ test('resp: BLPOP of 10,000 keys: an earlier key that is filled late goes first'
     expect(await cluster.run(worker.ask('BLPOP', 'more', ...keys, 0))).toEqual(['q9999', 'low'])
   }))
 
-test('resp: a pop is forwarded: its answer is as usual, and it is undone if its client goes', () =>
+test('resp: a pop is forwarded: its answer is as usual', () =>
   withScene(async (scene, cluster) => {
     const east = await scene.redis('east')
     const forwarded = jest.spyOn(Forwarder.prototype, 'runOnce')
-    const list = ['RPUSH low job', 'LRANGE low 0 -1'] as const
-    const sorted = ['ZADD low -inf job', 'ZRANGE low 0 -1 WITHSCORES'] as const
+    const list = 'RPUSH low job'
+    const sorted = 'ZADD low -inf job'
     const cases = [
-      ['BLPOP high low 0', ...list],
-      ['BLMPOP 0 1 low RIGHT COUNT 2', ...list],
-      ['BZPOPMAX low 0', ...sorted],
-      ['BZMPOP 0 2 high low MIN', ...sorted],
+      ['BLPOP high low 0', list],
+      ['BLMPOP 0 1 low RIGHT COUNT 2', list],
+      ['BZPOPMAX low 0', sorted],
+      ['BZMPOP 0 2 high low MIN', sorted],
     ].map((lines) => lines.map((line) => line.split(' ')))
-    for (const [pop, add, read] of cases) {
+    for (const [pop, add] of cases) {
       const answers: unknown[] = []
       for (const datacenter of ['east', 'west']) {
         const worker = await scene.dial(datacenter)
@@ -118,21 +84,8 @@ test('resp: a pop is forwarded: its answer is as usual, and it is undone if its 
         answers.push(await cluster.run(worker.ask(...pop!)))
       }
       expect(answers[1]).toEqual(answers[0])
-
-      await east(...add!)
-      await east('PEXPIRE', 'low', 3_600_000)
-      const before = [await east(...read!), await east('PEXPIRETIME', 'low')]
-      await cluster.advance(200)
-      const worker = await scene.dial('west')
-      forwarded.mockClear()
-      worker.write(encodeRequest(pop!))
-      await cluster.simulation.runUntil(() => forwarded.mock.results.some(({ value }) => value))
-      await cluster.advance(20)
-      worker.destroy()
-      await cluster.advance(3_000)
-      expect([await east(...read!), await east('PEXPIRETIME', 'low')]).toEqual(before)
-      await east('DEL', 'low')
     }
+    expect(forwarded.mock.results.filter(({ value }) => value)).toHaveLength(cases.length)
   }))
 
 test('resp: BLPOP: a key beyond the 20,000th fills just before the pop: takes from that key', () =>

@@ -4,6 +4,7 @@ import { deepTest } from '../../../test/tiers'
 import { PeerCalls } from '../../kv/src/base/transport/peer-calls'
 import { withCluster } from '../../kv/test/node/support'
 import {
+  forwardAllAt,
   type Internal,
   meetingNodeIn,
   partsOf,
@@ -48,7 +49,7 @@ function withPassing(
   return withCluster({ nodes: 3, seed: 1 }, async (cluster) => {
     const meeting = meetingNodeIn(cluster)
     const [third, origin] = [(meeting + 1) % 3, (meeting + 2) % 3]
-    partsOf(cluster, origin).serial.isContended = () => true
+    forwardAllAt(cluster, origin)
     const client = await RespClient.dial(cluster, origin)
     await body({ cluster, origin, meeting, third, client, passed: () => passed })
     expect(passed).toBeGreaterThan(0)
@@ -213,7 +214,7 @@ describe("passing on: the client's node decides", () => {
       cluster.kill(origin)
       await cluster.run(cluster.restart(origin, { valueBytesMax: 2_048 }))
       await cluster.advance(2_000)
-      partsOf(cluster, origin).serial.isContended = () => true
+      forwardAllAt(cluster, origin)
       const client = await RespClient.dial(cluster, origin)
       const answer = await cluster.run(client.ask('APPEND', 'text', 'x'.repeat(3_000)))
       expect(errorText(answer)).toMatch(/CASSIO_VALUE_TOO_LARGE/)

@@ -147,25 +147,6 @@ describe('refusals: above a quota', () => {
       expect(await ask('SDIFFSTORE', 'a', 'a', 'b')).toBe(2_099)
       expect(await ask('SUNIONSTORE', 'a', 'a', 'b')).toMatch(OOM)
     }))
-
-  test('the client of BLPOP has gone when its element is popped: the element is put back', () =>
-    withCluster({ nodes: 1, seed: 1, node: NODE }, async (cluster) => {
-      const ask = await aboveQuota(cluster, ['RPUSH jobs a b'])
-      const client = await RespClient.dial(cluster)
-      await cluster.run(client.ask('SELECT', 'shop'))
-      const { keyService } = cluster.node(0).context
-      const update = keyService.update.bind(keyService)
-      const updates = jest.spyOn(keyService, 'update').mockImplementationOnce(async (...given) => {
-        const popped = await update(...given)
-        client.destroy()
-        await cluster.simulation.sleep(100)
-        return popped
-      })
-      void client.ask('BLPOP', 'jobs', 0)
-      await cluster.advance(500)
-      expect(updates).toHaveBeenCalledTimes(2)
-      expect(await ask('LRANGE', 'jobs', 0, -1)).toEqual(['a', 'b'])
-    }))
 })
 
 describe('refusals: at a limit', () => {

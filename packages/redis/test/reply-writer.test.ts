@@ -16,7 +16,7 @@ test('reply writer: each drain finds the next answer ready: gives up its pages a
   jest.spyOn(writer.answers, 'trim').mockReturnValue()
   const abandon = jest.spyOn(ReplyBuffer.prototype, 'abandon')
   for (let i = 0; i < 17; i += 1) {
-    writer.push(Buffer.alloc(1_000_000))
+    writer.out.write(Buffer.alloc(1_000_000))
     connection.bufferedBytes = 0
     writer.onDrain()
     writer.writeToSocket()

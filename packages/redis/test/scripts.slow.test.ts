@@ -1,7 +1,7 @@
 import { sha1Of } from '@cassiopeia/protocol'
 import { Forwarder } from '../../kv/src/replication/paxos/forwarder'
 import { withCluster } from '../../kv/test/node/support'
-import { partsOf } from '../../kv/test/replication/transactions/internals'
+import { forwardAllAt } from '../../kv/test/replication/transactions/internals'
 import { encodeRequest, errorText, expectAnswers, RespClient } from './resp-client'
 
 /** What redis-py, Redlock and others release a lock by. */
@@ -115,7 +115,7 @@ describe('resp: scripts', () => {
     async (isFar) => {
       await withCluster({ nodes: 3, seed: 4 }, async (cluster) => {
         const [client, listener] = [await RespClient.dial(cluster), await RespClient.dial(cluster)]
-        if (isFar) partsOf(cluster, 0).serial.isContended = () => true
+        if (isFar) forwardAllAt(cluster, 0)
         await expectAnswers(cluster, listener, [['SUBSCRIBE news', ['subscribe', 'news', 1]]])
         const deny = "redis.call('publish','news',redis.call('incr','n'))return{err='DENIED'}"
         await expectAnswers(cluster, client, [
@@ -139,7 +139,7 @@ describe('resp: scripts', () => {
           await RespClient.dial(cluster),
           await RespClient.dial(cluster, 1),
         ]
-        if (isBusy) partsOf(cluster, 0).serial.isContended = () => true
+        if (isBusy) forwardAllAt(cluster, 0)
         await expectAnswers(cluster, listener, [['SUBSCRIBE news', ['subscribe', 'news', 1]]])
         await expectAnswers(cluster, client, [
           ['MULTI', 'OK'],
@@ -175,7 +175,7 @@ describe('resp: scripts', () => {
     async (isFar) => {
       await withCluster({ nodes: 3, seed: 4 }, async (cluster) => {
         const [client, listener] = [await RespClient.dial(cluster), await RespClient.dial(cluster)]
-        if (isFar) partsOf(cluster, 0).serial.isContended = () => true
+        if (isFar) forwardAllAt(cluster, 0)
         await expectAnswers(cluster, listener, [['PSUBSCRIBE n*', ['psubscribe', 'n*', 1]]])
         const publish = "redis.call('incr','n')return(redis.call('publish',ARGV[1],1))"
         await expectAnswers(cluster, client, [
@@ -248,7 +248,7 @@ describe('resp: scripts', () => {
       await cluster.run(writer.ask('SET', 'lock', 'me'))
       await cluster.run(cluster.restart(0, { readOnly: true }))
       await cluster.advance(2_000)
-      partsOf(cluster, 0).serial.isContended = () => true
+      forwardAllAt(cluster, 0)
       const client = await RespClient.dial(cluster, 0)
       const ask = (...words: string[]) => cluster.run(client.ask(...words))
       const refused = new Error("READONLY You can't write against a read only replica.")
@@ -295,7 +295,7 @@ describe('resp: scripts', () => {
       const asked = jest.spyOn(Forwarder.prototype, 'runOnce')
       await withCluster({ nodes, seed: 7 }, async (cluster) => {
         const client = await RespClient.dial(cluster, nodes - 1)
-        if (isPassedOn) partsOf(cluster, nodes - 1).serial.isContended = () => true
+        if (isPassedOn) forwardAllAt(cluster, nodes - 1)
         const count = "return { redis.call('get', KEYS[1]), #redis.call('keys', '*') }"
         const set = "return redis.call('set', KEYS[1], ARGV[1])"
         const requests = [1, 2, 3].flatMap((i) => [

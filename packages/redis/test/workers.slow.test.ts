@@ -1,5 +1,7 @@
 import type { SimulatedCluster } from '@cassiopeia/server'
+import { deepOnly } from '../../../test/tiers'
 import { withCluster } from '../../kv/test/node/support'
+import { KeyWaiters } from '../src/watching/key-waiters'
 import { RespClient } from './resp-client'
 
 const three = { nodes: 3, seed: 1, node: { partitionBits: 10 } }
@@ -13,12 +15,15 @@ async function dialAll(cluster: SimulatedCluster, nodes: readonly number[]) {
 
 test.each([
   'BLPOP q 0.1',
-  'BLPOP none q 0.1',
-  'LPOP q',
-  'MULTI|RPOP q|EXEC',
   'MULTI|LRANGE q 0 0|LTRIM q 1 -1|EXEC',
-  "EVAL return(redis.call('LPOP',KEYS[1])) 1 q",
-  "EVAL local\tj=redis.call('lindex','q',0);redis.call('ltrim','q',1,-1);return(j) 1 q",
+  "EVAL redis.call('HSET','stats','last',1);return(redis.call('L'..'POP','q')) 1 q",
+  ...deepOnly(
+    'LPOP q',
+    'BLPOP none q 0.1',
+    'MULTI|RPOP q|EXEC',
+    'MULTI|SORT q BY nosort LIMIT 0 1|LTRIM q 1 -1|EXEC',
+    "EVAL local\tj=redis.call('lindex','q',0);redis.call('ltrim','q',1,-1);return(j) 1 q",
+  ),
 ])('resp: %s on two nodes while the third is killed: no job is lost', (lines) =>
   withCluster(three, async (cluster) => {
     const workers = await dialAll(cluster, [1, 2, 1, 2])
@@ -78,11 +83,12 @@ test.each([
 )
 
 test.each([
-  'BLPOP q 0',
-  'BLPOP none q 0',
-  'BLMOVE q busy LEFT LEFT 0',
-  'BLPOP q 0|BLMOVE q busy LEFT LEFT 0|BLPOP none q 0',
-])('resp: one push for many clients in %s: the oldest client gets the first element', (lines) =>
+  ['BLPOP q 0', 1],
+  ['BLPOP none q 0', 1],
+  ['BLMOVE q busy LEFT LEFT 0', 1],
+  ['BLPOP q 0|BLMOVE q busy LEFT LEFT 0|BLPOP none q 0', 1],
+  ['BLPOP q 0|BLMOVE q busy LEFT LEFT 0|BLPOP none q 0', 50],
+])('resp: one push for clients in %s, disks slowed %d times: served in order', (lines, factor) =>
   withCluster(three, async (cluster) => {
     const pops = lines.split('|')
     const jobs = Array.from({ length: 12 }, (_, i) => `job-${i}`)
@@ -92,11 +98,30 @@ test.each([
       await cluster.advance(17)
     }
     const producer = await RespClient.dial(cluster, 1)
+    for (const node of [0, 1, 2]) cluster.machine(node).disk.faults.slowFactor = factor
     await cluster.run(producer.ask('RPUSH', 'q', ...jobs))
     const served = await cluster.run(Promise.all(answers))
     expect(served.map((answer) => [answer].flat().at(-1))).toEqual(jobs)
   }),
 )
+
+test('resp: the element goes elsewhere while a client waits for its turn: it times out', () =>
+  withCluster(three, async (cluster) => {
+    const [older, newer, other] = await dialAll(cluster, [0, 0, 1])
+    void ask(older!, 'BLMOVE q busy LEFT LEFT 0')
+    await cluster.advance(20)
+    const { popInTurn } = KeyWaiters.prototype
+    const spy = jest.spyOn(KeyWaiters.prototype, 'popInTurn')
+    spy.mockImplementation(async function (this: KeyWaiters, waiter, key, way, pop) {
+      if (way === 'move') await cluster.simulation.sleep(120).then(() => ask(other!, 'DEL q'))
+      return popInTurn.call(this, waiter, key, way, pop)
+    })
+    const answer = ask(newer!, 'BLPOP q 0.3')
+    await cluster.run(ask(other!, 'RPUSH q a b'))
+    expect(await cluster.run(answer, 1_000)).toBeNull()
+    expect(spy.mock.calls.map(([, , way]) => way)).toContain('change')
+    spy.mockRestore()
+  }))
 
 test('resp: a client pushes and pops in one pipeline: a client that waits gets the element', () =>
   withCluster(three, async (cluster) => {
@@ -126,7 +151,7 @@ test.each([0, 1])('resp: scripts of clients of node %d publish: in the order of 
     const work = async (client: RespClient) => {
       for (let i = 0; i < 30; i += 1) await client.ask('EVAL', script, 1, 'version')
     }
-    // The rival makes the key contended, so that some of the scripts are forwarded.
+    // The rival makes some of the scripts run again.
     const compete = async () => {
       for (let i = 0; i < 30; i += 1) await ask(rival!, 'INCR version')
     }

@@ -4,11 +4,10 @@ import { CassioError } from '../common/errors'
 export type ParsedReply = Buffer | undefined | readonly ParsedReply[]
 
 /**
- * Parses a whole reply in RESP 2. The result shares its bytes.
- * @param depthMax How deep arrays may be nested.
+ * Parses a whole reply in RESP 2, without nested arrays. The result shares its bytes.
  * @throws CassioError CASSIO_PROTOCOL.
  */
-export function parseReply(bytes: Buffer, depthMax = 1): ParsedReply {
+export function parseReply(bytes: Buffer): ParsedReply {
   let at = 0
   const next = (depth: number): ParsedReply => {
     const type = String.fromCharCode(bytes[at] ?? 0)
@@ -20,7 +19,7 @@ export function parseReply(bytes: Buffer, depthMax = 1): ParsedReply {
     const length = Number(line.toString('latin1'))
     if (length === -1) return undefined
     if (!Number.isInteger(length) || length < 0 || length > bytes.length - at) throw malformed()
-    if (type === '*' && depth < depthMax) return Array.from({ length }, () => next(depth + 1))
+    if (type === '*' && depth === 0) return Array.from({ length }, () => next(depth + 1))
     if (type !== '$') throw malformed()
     at += length + 2
     return bytes.subarray(at - length - 2, at - 2)

@@ -13,7 +13,6 @@ import { encodeReply, ReplyError, type RespVersion } from '../protocol/reply'
 import type { RespGateway } from '../resp-gateway'
 import { TurnLimit } from '../turn-limit'
 import { COMMANDS } from './.'
-import { PUT_BACK, puttingBack } from './blocking/put-back-command'
 
 /**
  * Limits the total size of the answers whose transactions have not committed yet. They must all fit
@@ -134,14 +133,8 @@ function sizeOf({ replies, messages, changed }: ForwardedAnswer): number {
 
 /** @throws CassioError if this node would refuse a command that the sender has accepted. */
 function parseCommand(caller: Caller, [name, ...args]: readonly Buffer[]) {
-  const text = name!.toString('latin1')
   try {
-    if (text === PUT_BACK) {
-      const [key, change] = [args[0]!, puttingBack(args)]
-      const operation: MultiKeyOperation = (at) => at.update(key, change)
-      return { operation, keys: [key] }
-    }
-    const { spec } = COMMANDS.get(text)!
+    const { spec } = COMMANDS.get(name!.toString('latin1'))!
     return { operation: operationOf({ spec }, caller, args)!, keys: keysOf(spec, args) }
   } catch (error) {
     throw declined((error as Error).message)
@@ -173,7 +166,6 @@ function parseParams(params: unknown): ForwardedCommands {
 }
 
 function isKnown(name: Buffer): boolean {
-  const text = name.toString('latin1')
-  const spec = COMMANDS.get(text)?.spec
-  return text === PUT_BACK || spec?.plan !== undefined || spec?.multiKey !== undefined
+  const spec = COMMANDS.get(name.toString('latin1'))?.spec
+  return spec?.plan !== undefined || spec?.multiKey !== undefined
 }

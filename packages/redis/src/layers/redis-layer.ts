@@ -77,7 +77,6 @@ export function redisLayer(host: LayerHost): Layer<RespGateway> {
     stop: {
       endSessions: (silenceMs) => redis.endSessions(silenceMs),
       sessions: () => redis.sessions.size,
-      requests: () => redis.popsInFlight,
       leavePeers: () => remoteSubscribers.close(),
     },
   }

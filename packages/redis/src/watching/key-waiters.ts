@@ -1,8 +1,5 @@
-import type { Timer, Timers } from '@cassiopeia/env'
+import type { Timers } from '@cassiopeia/env'
 import { invariant, KeyMap } from '@cassiopeia/protocol'
-
-/** The longest wait of a pop for its turn. An older command may be stuck on another key. */
-const TURN_WAIT_MS_MAX = 100
 
 /** What a blocked command competes for with the other commands of this node. */
 export interface Demand {
@@ -12,13 +9,27 @@ export interface Demand {
   readonly count: number
 }
 
+/** Pops of a key stay in order only if they are carried out in the same way. */
+interface Queue {
+  readonly way: 'change' | 'transaction' | 'move'
+  readonly name: string
+}
+
+/** A command has queued its pop, has found nothing in an attempt, or has ended. */
+type Step = 'queued' | 'failed' | 'ended'
+
+function isSameQueue(a: Queue | undefined, b: Queue | undefined): boolean {
+  return a !== undefined && a.way === b?.way && a.name === b.name
+}
+
 /**
  * Wakes blocked commands, such as BLPOP, when one of their keys changes through this node. To find
  * changes made through other nodes, the commands read again from time to time.
  *
  * The command that has waited longest is served first: a command takes elements only if enough
  * remain for all older ones (`mayTake`), and its pop is queued behind theirs (`popInTurn`). It does
- * not wait for their results, so the pops of many workers still share one Paxos round.
+ * not wait for their results, so the pops of many workers still share one Paxos round. A command
+ * waits only for older ones, and only while they make an attempt, so no wait is endless.
  */
 export class KeyWaiters {
   /** How many clients have a blocked command, including commands that are rereading keys. */
@@ -56,52 +67,52 @@ export class KeyWaiters {
    * @param available How many elements the key has.
    */
   mayTake(waiter: KeyWaiter, key: Buffer, available: number): boolean {
-    const { count } = waiter.demand!
+    const name = key.toString('latin1')
+    const { queue, demand } = waiter
     const older: KeyWaiter[] = []
     let left = available
-    for (const other of this.olderThan(waiter, key.toString('latin1'))) {
-      // An older pop in the same queue has run before this one, and has taken its elements.
-      if (waiter.queue !== undefined && other.queue === waiter.queue) continue
+    for (const other of this.olderThan(waiter, name)) {
+      // An older pop in the same queue has run before this one.
+      if (other.hasTaken && isSameQueue(other.queue, queue)) continue
       older.push(other)
       left -= other.demand!.count
-      if (left >= count) continue
+      // The pop itself would take the first elements, which belong to the older command.
+      if (left >= demand!.count && queue?.name !== name) continue
       for (const each of older) each.wake()
       waiter.hasYielded = true
       return false
     }
+    waiter.hasTaken = queue !== undefined
     return true
   }
 
   /**
    * Calls `pop` once each older command for the key has ended, or has its pop in the same queue.
-   * @param way How the pop is carried out. Only pops that go the same way stay in order.
    * @param pop Resolves to undefined if it has taken nothing.
+   * @returns undefined also if an older command's attempt has failed. The key may be empty by now,
+   *   so the command is woken to read it again.
    */
   async popInTurn<Result>(
     waiter: KeyWaiter,
     key: Buffer,
-    way: 'change' | 'transaction' | 'move',
+    way: Queue['way'],
     pop: () => Promise<Result>,
-  ): Promise<Result> {
-    const name = key.toString('latin1')
-    const queue = `${way} ${name}`
-    const ahead = () => [...this.olderThan(waiter, name)].filter((other) => other.queue !== queue)
+  ): Promise<Result | undefined> {
+    const queue = { way, name: key.toString('latin1') }
+    const ahead = () =>
+      [...this.olderThan(waiter, queue.name)].filter((other) => !isSameQueue(other.queue, queue))
     let older = ahead()
-    if (older.length > 0) {
-      // They may not have noticed the elements yet.
-      for (const other of older) other.wake()
-      let timer: Timer | undefined
-      const late = new Promise<boolean>((resolve) => {
-        timer = this.timers.after(TURN_WAIT_MS_MAX, () => resolve(true))
-      })
-      while (older.length > 0 && !(await Promise.race([older.at(-1)!.nextStep(), late]))) {
-        older = ahead()
-      }
-      timer!.cancel()
+    // They may not have noticed the elements yet.
+    for (const other of older) other.wake()
+    for (; older.length > 0; older = ahead()) {
+      if ((await older.at(-1)!.nextStep()) !== 'failed') continue
+      waiter.hasYielded = true
+      waiter.wake()
+      return undefined
     }
     waiter.queue = queue
     const popping = pop()
-    waiter.endStep()
+    waiter.endStep('queued')
     const result = await popping
     if (result === undefined) waiter.queue = undefined
     return result
@@ -139,7 +150,7 @@ export class KeyWaiters {
       waiting?.delete(waiter)
       if (waiting?.size === 0) this.byKey.delete(name)
     }
-    waiter.endStep()
+    waiter.endStep('ended')
     this.passTurn(waiter)
   }
 }
@@ -151,9 +162,11 @@ export class KeyWaiter {
   hasYielded = false
   /** `passTurn` has woken the command, so its next call wakes another one. */
   hasTurn = false
-  /** Names the queue that holds the command's pop, while the pop is under way. */
-  queue: string | undefined
-  private readonly followers: (() => void)[] = []
+  /** The queue that holds the command's pop, while the pop is under way. */
+  queue: Queue | undefined
+  /** The latest run of that pop has taken elements. */
+  hasTaken = false
+  private readonly followers: ((step: Step) => void)[] = []
   private hasChanged = false
   private endWait: (() => void) | undefined
 
@@ -169,13 +182,12 @@ export class KeyWaiter {
     this.hasTurn = false
   }
 
-  /** Resolves when the command next queues a pop, or ends. */
-  nextStep(): Promise<void> {
+  nextStep(): Promise<Step> {
     return new Promise((resolve) => this.followers.push(resolve))
   }
 
-  endStep(): void {
-    for (const resolve of this.followers.splice(0)) resolve()
+  endStep(step: Step): void {
+    for (const resolve of this.followers.splice(0)) resolve(step)
   }
 
   wake(): void {
@@ -189,6 +201,7 @@ export class KeyWaiter {
    */
   wait(ms: number): Promise<boolean> {
     invariant(this.endWait === undefined, 'a command has one wait at a time')
+    this.endStep('failed')
     return new Promise((resolve) => {
       const end = () => {
         timer.cancel()

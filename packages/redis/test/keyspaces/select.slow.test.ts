@@ -12,9 +12,10 @@ describe('resp keyspaces', () => {
       await root.expect(
         ['SELECT 1', 'ERR DB index is out of range'],
         ['SELECT shop', 'ERR value is not an integer or out of range'],
+        ['SELECT 0', 'OK'],
         ['MULTI', 'OK'],
-        ['SELECT 1', 'QUEUED'],
-        ['EXEC', [new Error('ERR DB index is out of range')]],
+        ['SELECT 1', 'ERR DB index is out of range'],
+        ['EXEC', /^EXECABORT/],
       )
       await createKeyspaces(cluster, 'shop', 'logs')
       await root.expect(
@@ -76,6 +77,21 @@ describe('resp keyspaces', () => {
         ['AUTH a_secret_that_is_long_enough', 'OK'],
         ['CLIENT INFO', / db=0 /],
       )
+    }))
+
+  test('resp: a script declares keys that cannot exist: only their use fails', () =>
+    withRedisUsers(async ({ cluster, root }) => {
+      await createKeyspaces(cluster, 'shop')
+      const prefixed = "return redis.call('incr', KEYS[1] .. KEYS[2])"
+      for (const number of [0, 1]) {
+        await root.expect([`SELECT ${number}`, 'OK'])
+        expect(await root.ask(['EVAL', prefixed, '2', '', 'n'])).toBe(1)
+        expect(await root.ask(['EVAL', 'return #KEYS[1]', '1', 'x'.repeat(70_000)])).toBe(70_000)
+        await root.ask('MULTI')
+        await root.ask(['EVAL', prefixed, '2', '', 'n'])
+        await root.expect(['EXEC', [2]])
+        expect(await root.ask(['EVAL', prefixed, '2', '', ''])).toMatch(/the key has 0 bytes/)
+      }
     }))
 
   test('resp: a pipeline in keyspaces: keeps its order; SCAN and large collections work', () =>

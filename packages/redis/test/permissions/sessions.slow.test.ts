@@ -1,7 +1,7 @@
 import { FILE_KEY_PREFIX, type TokenAnswer } from '@cassiopeia/protocol'
 import { Forwarder } from '../../../kv/src/replication/paxos/forwarder'
 import { KeyService } from '../../../kv/src/services/keys/key-service'
-import { partsOf } from '../../../kv/test/replication/transactions/internals'
+import { forwardAllAt } from '../../../kv/test/replication/transactions/internals'
 import { createKeyspaces } from '../../../server/test/protocols/keyspace-support'
 import { encodeRequest } from '../resp-client'
 import { NO_CHANNELS, NO_COMMAND, NO_KEYS, withRedisUsers } from './support'
@@ -186,7 +186,7 @@ describe('resp permissions: keys that a request does not name plainly', () => {
         for (const node of [0, 1, 2]) {
           const users = [await user('a', '~a:* ~hot* +@all', node)]
           users.push(await user('b', '~b:* ~hot* +@all', node))
-          partsOf(cluster, node).serial.isContended = () => true
+          forwardAllAt(cluster, node)
           const scripts = ['a:1', 'b:1', 'a:1'].map((key) => ['EVAL', GET, '1', 'hot', key])
           for (const { client } of users) client.write(pipeline(...scripts))
           const answers = []

@@ -115,8 +115,12 @@ export class ClientKeyspace {
   /** @throws CassioError CASSIO_NO_KEYSPACE if the keyspace is dropped. */
   check(): void {
     if (!this.isDropped) return
-    const what = this.id === MISSING_ID ? 'could not be selected' : 'was dropped'
-    const message = `the keyspace "${this.name}" ${what}; ${this.describeAll()}`
+    const isMissing = this.id === MISSING_ID
+    const what = isMissing ? 'could not be selected' : 'was dropped'
+    const cure = isMissing
+      ? '; select one of these, or run cassio keyspace NAME --create first'
+      : ''
+    const message = `the keyspace "${this.name}" ${what}; ${this.describeAll()}${cure}`
     throw new CassioError('CASSIO_NO_KEYSPACE', message)
   }
 

@@ -14,6 +14,12 @@ export function meetingNodeIn(cluster: SimulatedCluster): number {
   )
 }
 
+/** Makes a node forward all Redis commands to the meeting node, even scripts and pops. */
+export function forwardAllAt(cluster: SimulatedCluster, node: number): void {
+  partsOf(cluster, node).serial.isContended = () => true
+  cluster.node(node).context.keyService.isFar = () => true
+}
+
 /** Writes the same under several keys at once, through a node. */
 export function writeAll(parts: Internal, keys: readonly string[]): Promise<unknown> {
   const value = { bytes: Buffer.from('new'), kind: 1, expiryMs: 0 }

@@ -3,14 +3,13 @@ import { type ConsistencyCode, collectionSizeOf, HEADER_KIND, refusal } from '@c
 import { argument, KEY, many } from '../../arguments/command-arguments'
 import { parseScore } from '../../arguments/data-arguments'
 import type { CommandSpec, MultiKeyOperation } from '../../command'
-import type { Forwarder, Words } from '../../forwarding'
+import type { Words } from '../../forwarding'
 import { typeOf } from '../../key-command'
 import { countedKeys } from '../../multi-key-command'
 import type { Reply } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
 import type { Demand, KeyWaiter } from '../../watching/key-waiters'
 import { MOVE_ARGUMENTS, moving as moveBetween, parseSide, TWO_KEYS } from '../lists/list-moves'
-import { attemptForwarder } from './attempt-forwarder'
 import { multiPopArguments } from './multi-pops'
 import {
   FIRST_ELEMENT,
@@ -22,7 +21,7 @@ import {
   parsePopRequest,
   popFirst,
 } from './pop-operations'
-import { type Attempt, takeFrom } from './take-from'
+import { type Attempt, attemptForwarder, takeFrom } from './take-from'
 import { seemsToHold, waitUntil } from './wait-until'
 
 /** The type name that the TYPE command reports, by command group. */
@@ -35,16 +34,11 @@ const TIMEOUT_MS_MAX = 2 ** 47
  *
  * As in Redis, a client that closes its connection, or only its sending side, has stopped waiting,
  * and its command must take nothing more. The connection is checked for the last time when the pop
- * is applied to the value. If the client disconnects while the replicas commit that pop, the
- * element is put back. That also holds while another node pops for this one (`forwarding.ts`).
- * Redis would lose such an element, since its answer would already be on its way. Here it is lost
- * only if the node dies or the put-back fails. It is also lost if the client disconnects after the
- * answer was sent, or if the pop itself fails with an unknown outcome.
+ * is applied to the value. If the client disconnects after that, the element is lost, as in Redis.
+ * Adding it again was rejected: it would return out of order, or after a DEL.
  *
- * There is one exception. A command's first attempt to pop is made even if the sending side is
- * closed, because a client may send its requests, close that side and then read the answers. To
- * find out whether such a client has closed the whole connection, the node must send it something:
- * see `beginAnswer`.
+ * A command's first attempt to pop is made even if the sending side is closed, because a client may
+ * send its requests, close that side and then read the answers.
  */
 export const BLOCKING_COMMANDS: readonly CommandSpec[] = [
   popping(
@@ -97,7 +91,11 @@ function popping(
   summary: string,
   pop: PopOperation,
 ): CommandSpec {
-  return {
+  const read = (args: readonly Buffer[]): BlockingPop => {
+    const timeout = args.at(-1)!
+    return { keys: args.slice(0, -1), pop, timeout, argsFor: (keys) => [...keys, timeout] }
+  }
+  return taking(read, {
     name,
     arity: -3,
     flags: ['write', 'noscript', 'blocking', ...(group === 'list' ? [] : ['fast'])],
@@ -107,11 +105,7 @@ function popping(
     since,
     arguments: [many(KEY), TIMEOUT],
     summary,
-    ...taking(name, group, (args) => {
-      const timeout = args.at(-1)!
-      return { keys: args.slice(0, -1), pop, timeout, argsFor: (keys) => [...keys, timeout] }
-    }),
-  }
+  })
 }
 
 /** The blocking form of LMPOP or ZMPOP. */
@@ -127,7 +121,7 @@ function multiPopping(
     const argsFor = (keys: Words) => [timeout!, Buffer.from(`${keys.length}`), ...keys, ...options]
     return { ...request, timeout: timeout!, argsFor }
   }
-  return {
+  return taking(read, {
     name,
     arity: -5,
     flags: ['write', 'blocking', 'movablekeys'],
@@ -137,8 +131,7 @@ function multiPopping(
     since: '7.0.0',
     arguments: [TIMEOUT, ...multiPopArguments(sides)],
     summary,
-    ...taking(name, group, read),
-  }
+  })
 }
 
 interface BlockingPop extends PopRequest {
@@ -147,13 +140,13 @@ interface BlockingPop extends PopRequest {
   readonly argsFor: (keys: Words) => Words
 }
 
-/** The implementation of commands that take something from the first key that is not empty. */
+/** Defines a command that takes something from the first key that is not empty. */
 function taking(
-  name: string,
-  group: 'list' | 'sorted-set',
   read: (args: readonly Buffer[]) => BlockingPop,
-): Pick<CommandSpec, 'multiKey' | 'run'> {
-  return {
+  spec: Omit<CommandSpec, 'run'> & { readonly group: keyof typeof TYPES },
+): CommandSpec {
+  const command: CommandSpec = {
+    ...spec,
     multiKey: (_session, args) => {
       const request = read(args)
       parseTimeoutMs(request.timeout)
@@ -161,12 +154,13 @@ function taking(
     },
     run: (session, args) => {
       const { keys, pop, count = 1, timeout, argsFor } = read(args)
-      const wordsFor = (some: Words) => [Buffer.from(name), ...argsFor(some)]
-      return waitFor(session, { line: TYPES[group], count }, keys, timeout, (attempt) =>
-        takeFrom(session, { ...pop, wordsFor }, attempt),
-      )
+      return waitFor(session, { line: TYPES[spec.group], count }, keys, timeout, (attempt) => {
+        const elsewhere = attemptForwarder(session, attempt, command, argsFor(attempt.keys))
+        return takeFrom(session, pop, attempt, elsewhere)
+      })
     },
   }
+  return command
 }
 
 function moving(
@@ -176,7 +170,7 @@ function moving(
   summary: string,
   args: NonNullable<CommandSpec['arguments']>,
 ): CommandSpec {
-  return {
+  const command: CommandSpec = {
     name,
     arity,
     flags: ['write', 'denyoom', 'noscript', 'blocking'],
@@ -199,13 +193,13 @@ function moving(
         const moveUnlessGone: MultiKeyOperation = (at) =>
           attempt.isGone() || !attempt.mayUse(keys[0]!, at.find(keys[0]!)) ? null : move(at)
         const { gateway, level } = session
-        const pass = attemptForwarder(session, attempt, () => [[Buffer.from(name), ...given]])
-        const elsewhere: Forwarder = (...call) => pass(...call)?.then(([element]) => element)
+        const elsewhere = attemptForwarder(session, attempt, command, given)
         const moved = await gateway.keyService.transact(moveUnlessGone, keys, { level, elsewhere })
         return moved ?? undefined
       })
     },
   }
+  return command
 }
 
 /** Parses the arguments of BLMOVE, which names two sides, or BRPOPLPUSH. */
@@ -232,6 +226,7 @@ async function waitFor(
   const find = async (attempt: number, level: ConsistencyCode, waiter: KeyWaiter) => {
     const isGone = () => session.closed || (attempt > 0 && session.isInputEnded)
     const mayUse = (key: Buffer, found: FoundValue | undefined) => {
+      waiter.hasTaken = false
       if (found === undefined) return false
       // A key of the wrong type is an error on the first attempt, and counts as empty later.
       if (typeOf(found) !== demand.line) return attempt === 0

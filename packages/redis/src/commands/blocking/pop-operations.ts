@@ -1,31 +1,18 @@
 import type { ScoredMember, Side } from '@cassiopeia/collections'
 import { sortedSetRanges as ranges } from '@cassiopeia/collections'
 import type { KeyOperation } from '@cassiopeia/kv'
-import {
-  formatScore,
-  type ParsedReply,
-  refusal,
-  syntaxError,
-  withoutKeyspace,
-} from '@cassiopeia/protocol'
-import { parseIndex, parseScore } from '../../arguments/data-arguments'
+import { refusal, syntaxError, withoutKeyspace } from '@cassiopeia/protocol'
+import { parseIndex } from '../../arguments/data-arguments'
 import type { MultiKeyOperation } from '../../command'
 import { Double, NO_ARRAY, type Reply } from '../../protocol/reply'
 import { popping } from '../lists/list-operations'
 import { changingSorted } from '../sorted-sets/sorted-set-operations'
-import type { Taken } from './put-back-command'
 
-/** How a command pops from a key, and how to put the items back if the client has gone. */
-export interface PopOperation {
-  /**
-   * Returns an operation that takes items from the value. Its reply is the command's answer without
-   * the key, or null if the value was empty.
-   */
-  readonly take: () => KeyOperation<Reply>
-  readonly toPutBack: (taken: readonly Reply[]) => Taken
-  /** Converts the items in another node's reply to those that `take` would have given. */
-  readonly fromParsed: (taken: readonly ParsedReply[]) => readonly Reply[]
-}
+/**
+ * Takes items from a value. Its reply is the command's answer without the key, or null if the value
+ * was empty.
+ */
+export type PopOperation = KeyOperation<Reply>
 
 /** A request to pop from the first of these keys that is not empty. */
 export interface PopRequest {
@@ -37,16 +24,8 @@ export interface PopRequest {
 
 export const FIRST_ELEMENT: PopOperation = elementsAt('left')
 export const LAST_ELEMENT: PopOperation = elementsAt('right')
-export const LOWEST_SCORE: PopOperation = {
-  take: () => changingSorted((present) => ranges.zpopmin(present), scored),
-  fromParsed: parsePair,
-  toPutBack: (pair) => takenMembers([pair]),
-}
-export const HIGHEST_SCORE: PopOperation = {
-  take: () => changingSorted((present) => ranges.zpopmax(present), scored),
-  fromParsed: parsePair,
-  toPutBack: (pair) => takenMembers([pair]),
-}
+export const LOWEST_SCORE: PopOperation = changingSorted((each) => ranges.zpopmin(each), scored)
+export const HIGHEST_SCORE: PopOperation = changingSorted((each) => ranges.zpopmax(each), scored)
 
 /** The pop operations of LMPOP and ZMPOP, by type and side. Each takes up to `count` items. */
 const SIDES: Readonly<
@@ -57,16 +36,8 @@ const SIDES: Readonly<
     RIGHT: (count) => elementsAt('right', count),
   },
   'sorted-set': {
-    MIN: (count) => ({
-      take: () => changingSorted((present) => ranges.zpopmin(present, count), allScored),
-      fromParsed: parsePairs,
-      toPutBack: ([pairs]) => takenMembers(pairs as Reply[][]),
-    }),
-    MAX: (count) => ({
-      take: () => changingSorted((present) => ranges.zpopmax(present, count), allScored),
-      fromParsed: parsePairs,
-      toPutBack: ([pairs]) => takenMembers(pairs as Reply[][]),
-    }),
+    MIN: (count) => changingSorted((each) => ranges.zpopmin(each, count), allScored),
+    MAX: (count) => changingSorted((each) => ranges.zpopmax(each, count), allScored),
   },
 }
 
@@ -94,7 +65,7 @@ export function parsePopRequest(
 export function popFirst({ keys, pop }: PopRequest): MultiKeyOperation {
   return (at) => {
     for (const key of keys) {
-      const found = at.update(key, pop.take()) as readonly Reply[] | null
+      const found = at.update(key, pop) as readonly Reply[] | null
       if (found !== null) return [withoutKeyspace(key), ...found]
     }
     return NO_ARRAY
@@ -110,13 +81,7 @@ export function parsePositive(text: Buffer, message: string): number {
 
 /** Takes one element from a list, or an array of them if there is a count. */
 function elementsAt(side: Side, count?: number): PopOperation {
-  const elementsOf = ([taken]: readonly Reply[]) =>
-    count === undefined ? [taken as Buffer] : (taken as Buffer[]).toReversed()
-  return {
-    take: () => popping(side, count, elementReply),
-    fromParsed: (taken) => taken,
-    toPutBack: (taken) => ({ place: side, items: elementsOf(taken).map((element) => [element]) }),
-  }
+  return popping(side, count, elementReply)
 }
 
 function elementReply(element: Buffer | readonly Buffer[] | null): Reply {
@@ -133,20 +98,4 @@ function allScored(found: readonly ScoredMember[]): Reply {
 
 function pairOf({ member, score }: ScoredMember): Reply[] {
   return [member, new Double(score)]
-}
-
-function parsePair([member, score]: readonly ParsedReply[]): Reply[] {
-  return pairOf({ member: member as Buffer, score: parseScore(score as Buffer) })
-}
-
-function parsePairs([pairs]: readonly ParsedReply[]): Reply[] {
-  return [(pairs as readonly ParsedReply[][]).map(parsePair)]
-}
-
-function takenMembers(pairs: readonly (readonly Reply[])[]): Taken {
-  const items = pairs.map(([member, score]) => [
-    Buffer.from(formatScore((score as Double).value)),
-    member as Buffer,
-  ])
-  return { place: 'sorted', items }
 }

@@ -1,5 +1,5 @@
 import type { ClientKeyspace } from '@cassiopeia/kv'
-import { KEYSPACES_MAX, parseInteger, refusal, shown } from '@cassiopeia/protocol'
+import { parseInteger, refusal, shown } from '@cassiopeia/protocol'
 import { argument } from '../../arguments/command-arguments'
 import { Command, type CommandSpec } from '../../command'
 import { OK, ReplyError } from '../../protocol/reply'
@@ -29,40 +29,21 @@ export const SELECT_COMMAND: CommandSpec = {
       // stand-in keyspace that refuses all keys. If the node has no cluster map yet, disconnect
       // instead.
       if (gateway.node.epoch === 0) session.quit()
-      else if (isMissing(error, word!)) session.select(session.keyspace.missing(shown(word!)))
+      else session.select(session.keyspace.missing(shown(word!)))
       throw error
     }
   },
-  // In MULTI, find the keyspace now: later commands get its prefix when they are queued.
+  // In MULTI, find the keyspace now: later commands get its prefix when they are queued. An error
+  // aborts the transaction, or they would run in the wrong keyspace.
   whenQueued: ({ gateway, transaction }, [word]) => {
-    const queued = (run: CommandSpec['run']) =>
-      new Command({ ...SELECT_COMMAND, alone: false, run })
-    try {
-      const keyspace = findKeyspace(gateway, word!)
-      transaction!.keyspace = keyspace
-      return queued((session) => {
-        session.select(keyspace)
-        return OK
-      })
-    } catch (error) {
-      // An unknown keyspace aborts the transaction. Other errors wait for EXEC, as in Redis.
-      const { code } = error as ReplyError
-      if (code === 'CASSIO_NO_KEYSPACE' || gateway.node.epoch === 0) throw error
-      return queued(() => {
-        throw error
-      })
+    const keyspace = findKeyspace(gateway, word!)
+    transaction!.keyspace = keyspace
+    const run: CommandSpec['run'] = (session) => {
+      session.select(keyspace)
+      return OK
     }
+    return new Command({ ...SELECT_COMMAND, alone: false, run })
   },
-}
-
-/**
- * Whether SELECT has failed only because the keyspace does not currently exist. Any other failure
- * also occurs in Redis, where programs expect to stay in their current database afterwards.
- */
-function isMissing(error: unknown, word: Buffer): boolean {
-  if ((error as ReplyError).code !== 'CASSIO_NO_KEYSPACE') return false
-  const number = Number(shown(word))
-  return !isNumber(word) || (number > 0 && number < KEYSPACES_MAX)
 }
 
 function isNumber(word: Buffer): boolean {
@@ -85,6 +66,6 @@ export function findKeyspace({ node }: RespGateway, word: Buffer): ClientKeyspac
   }
   const found = keyspace.at(Number(number))
   if (found !== undefined) return found
-  if (!hasKeyspaces) throw refusal(OUT_OF_RANGE)
-  throw new ReplyError(`ERR ${OUT_OF_RANGE}; ${keyspace.describeAll()}`, 'CASSIO_NO_KEYSPACE')
+  const list = hasKeyspaces ? `; ${keyspace.describeAll()}` : ''
+  throw new ReplyError(`ERR ${OUT_OF_RANGE}${list}`, 'CASSIO_NO_KEYSPACE')
 }

@@ -3,7 +3,7 @@
 import { seededUnit, type Unit, unpacked } from '@cassiopeia/collections'
 import { type AtomicKeys, type ClientKeyspace, READ_ONLY_ERROR } from '@cassiopeia/kv'
 import type { ScriptCall } from '@cassiopeia/lua'
-import { ownRefusal, refusal } from '@cassiopeia/protocol'
+import { ownRefusal, refusal, shown } from '@cassiopeia/protocol'
 import { firstUnmet, guardCommand } from '../../check-command'
 import { type Caller, type CommandSpec, planOn } from '../../command'
 import { forwardedBytes } from '../../forwarding'
@@ -55,6 +55,8 @@ export function callsOn(
       args = withWholeKeys(keyspace, spec, args)
       guardCommand(session, spec, args, keyspace)
       if (name === 'select') {
+        // A script that catches the error must not go on in the wrong keyspace.
+        keyspace = keyspace.missing(shown(args[0]!))
         keyspace = findKeyspace(session.gateway, args[0]!)
         return OK
       }

@@ -1,5 +1,5 @@
 import { readShebang, type Script, ScriptFailure } from '@cassiopeia/lua'
-import { refusal, sha1Of, withoutKeyspace } from '@cassiopeia/protocol'
+import { KEY_BYTES_MAX, refusal, sha1Of, withoutKeyspace } from '@cassiopeia/protocol'
 import { argument, KEY, many, optional } from '../../arguments/command-arguments'
 import { parseIndex } from '../../arguments/data-arguments'
 import { type Caller, Command, type CommandSpec, type MultiKeyOperation } from '../../command'
@@ -141,7 +141,7 @@ function evaluating(name: string, since: string, find: Find, findSource: FindSou
       findSource === fromSource
         ? 'Runs a Lua script.'
         : 'Runs a Lua script that was sent to this node before, with EVAL or SCRIPT LOAD.',
-    keysIn: (args) => parseWords(args).keys,
+    keysIn: declaredKeys,
     // A script can name more keys as it runs, so it must know its keyspace. The keyspace's prefix
     // is put before the first argument (the script or its SHA-1), where `start` finds it.
     withKeyspace: (keyspace, args) => {
@@ -170,7 +170,7 @@ function evaluating(name: string, since: string, find: Find, findSource: FindSou
     run: (session, args) => {
       const operation = start(session, args)
       const pass = forwarderFor(session, command, args)
-      const done = session.gateway.keyService.transact(operation, parseWords(args).keys, {
+      const done = session.gateway.keyService.transact(operation, declaredKeys(args), {
         line: session,
         client: session,
         level: session.level,
@@ -200,6 +200,14 @@ function parseWords(words: readonly Buffer[]): Pick<Script, 'keys' | 'args'> {
   if (count > words.length - 2) throw refusal("Number of keys can't be greater than number of args")
   if (count < 0) throw refusal("Number of keys can't be negative")
   return { keys: words.slice(2, 2 + count), args: words.slice(2 + count) }
+}
+
+/**
+ * Returns those of KEYS that can exist. Libraries also pass other text there, such as an empty
+ * prefix, so only the use of such a key fails.
+ */
+function declaredKeys(words: readonly Buffer[]): readonly Buffer[] {
+  return parseWords(words).keys.filter(({ length }) => length > 0 && length <= KEY_BYTES_MAX)
 }
 
 /**

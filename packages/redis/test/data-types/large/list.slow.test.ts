@@ -19,8 +19,6 @@ import {
 } from '../../../../kv/test/replication/large-collections/memory-collections'
 import type { Caller } from '../../../src/command'
 import { COMMANDS } from '../../../src/commands'
-import { parsePopRequest } from '../../../src/commands/blocking/pop-operations'
-import { putBackArguments, puttingBack } from '../../../src/commands/blocking/put-back-command'
 import { largeOf, nextOf } from '../../../src/key-command'
 import { operationOf } from '../../../src/multi-key-command'
 import { encodeReply, type Reply, ReplyError } from '../../../src/protocol/reply'
@@ -322,17 +320,6 @@ describe('large lists', () => {
     await expect(lists.page('a', Buffer.of(1))).rejects.toMatchObject({ code: 'CASSIO_INVALID' })
     expect((await lists.page('a', Buffer.alloc(16, 255))).value).toBeUndefined()
   })
-
-  test.each(['LEFT', 'RIGHT'])(
-    'large lists: BLMPOP %s is put back: the order is as before',
-    async (side) => {
-      const lists = await listOf(10)
-      const { pop } = parsePopRequest('list', [1, 'a', side, 'COUNT', 3].map(bytesOf))
-      const taken = pop.toPutBack((await lists.update('a', pop.take())) as Reply[])
-      await lists.update('a', puttingBack(putBackArguments(bytesOf('a'), 0, taken)))
-      expect(textsIn((await lists.page('a', undefined)).value)).toEqual(numbered(10).map(String))
-    },
-  )
 
   test('large lists: a reply beyond the limit: refused with an alternative, and nothing is popped', async () => {
     const lists = new Lists()
