@@ -9,6 +9,7 @@ import {
   MEMBER_SEEDS,
   PROGRAM_SEEDS,
   PROTOCOL_SEEDS,
+  REDIS_ORDER_SEEDS,
   ROW_WATCH_SEEDS,
   TABLE_SEEDS,
   TRANSACTION_SEEDS,
@@ -75,6 +76,8 @@ Which runs
   --lanes          runs with machines that have several members, under the workloads of the
                    other kinds in turn, from ${LANE_SEEDS} on. They have one datacenter
   --autopilot      runs in which nodes come and go by themselves, from ${AUTOPILOT_SEEDS} on
+  --redis-order    runs in which Redis' pipelines and commands on several keys are judged against
+                   one Redis, from ${REDIS_ORDER_SEEDS} on. They have one datacenter
   --nodes N        of these seeds, only those whose clusters begin with N nodes, 1 to 7
   --seed N         this seed alone; the same seed and the same code give the same run
   --repro FILE     this plan alone, such as those in test/sim/regressions
@@ -121,7 +124,7 @@ export function parseOptions(argv: readonly string[]): SimulateOptions {
   if (values.workload !== undefined && !Object.hasOwn(WORKLOADS, values.workload)) {
     throw new UsageError(`--workload is one of ${Object.keys(WORKLOADS).join(', ')}`)
   }
-  for (const kind of ['programs', 'lanes', 'autopilot'] as const) {
+  for (const kind of ['programs', 'lanes', 'autopilot', 'redis-order'] as const) {
     if (values[kind] && hasDatacenters(values))
       throw new UsageError(`--${kind} has no runs with datacenters`)
   }
@@ -163,6 +166,7 @@ function parse(argv: readonly string[]) {
         programs: { type: 'boolean' },
         lanes: { type: 'boolean' },
         autopilot: { type: 'boolean' },
+        'redis-order': { type: 'boolean' },
         tables: { type: 'boolean' },
         indexes: { type: 'boolean' },
         'row-watches': { type: 'boolean' },
@@ -189,6 +193,7 @@ function parse(argv: readonly string[]) {
 /** Where seeds of a kind begin. */
 function firstSeedOf(values: ReturnType<typeof parse>): number {
   const { everything, protocols, workload, transactions, atomic, members } = values
+  if (values['redis-order'] === true) return REDIS_ORDER_SEEDS
   if (values.autopilot === true) return AUTOPILOT_SEEDS
   if (values.lanes === true) return LANE_SEEDS
   if (values.programs === true) return PROGRAM_SEEDS

@@ -14,6 +14,7 @@ import { makeMembersPlan } from './members/draw-members'
 import { withPrograms } from './programs/draw-programs'
 import { withEverything } from './protocols/draw-everything'
 import { type PlannedWorkloads, withProtocols } from './protocols/draw-protocols'
+import { withRedisOrder } from './redis-order/draw-plan'
 import { type PlannedTables, withTables, withTableWatches } from './tables/draw-tables'
 import { withIndexes } from './tables/indexes/draw-indexes'
 import { type PlannedTransaction, withTransactions } from './transactions/draw-transactions'
@@ -49,6 +50,7 @@ export interface PlannedNodeOptions {
   readonly diskReserveBytes: number
   readonly inlineWriteBytesMax: number
   readonly smallCollectionBytesMax?: number
+  readonly valueBytesMax?: number
   readonly readInPlace: boolean
   readonly rewriteLivePercentMax: number
   readonly valueFileBytesMin: number
@@ -188,6 +190,9 @@ export const LANE_SEEDS: number = 200_000_000_000
 /** Seeds from here on are of runs in which nodes come and go by themselves. */
 export const AUTOPILOT_SEEDS: number = 300_000_000_000
 
+/** Seeds from here on are of runs judged against one Redis; in every fifth, members change. */
+export const REDIS_ORDER_SEEDS: number = 400_000_000_000
+
 /** The share of runs in which thresholds and shortcuts are drawn. */
 const TUNED_SHARE = 0.7
 
@@ -201,6 +206,7 @@ export function hasWorkload({ workloads }: Plan, name: string): boolean {
 }
 
 function makePlanOfKind(seed: number): Plan {
+  if (seed >= REDIS_ORDER_SEEDS) return withRedisOrder(makeBasePlan(seed, seed % 5 === 4))
   if (seed >= AUTOPILOT_SEEDS) return makePlanWithAutopilot(seed)
   if (seed >= LANE_SEEDS) return makePlanWithLanes(seed)
   if (seed >= DATACENTER_SEEDS) return makePlanWithDatacenters(seed)

@@ -5,6 +5,7 @@ import { CHANGE_MUTATIONS_MAX } from '../../../packages/tables/src/sweep/change-
 import { STEP_PARTITIONS } from '../../../packages/tables/src/sweep/dead-tables'
 import type { History, OperationRecord } from '../history'
 import { MINORITY_KEYS } from '../protocols/minorities'
+import { REDIS_ORDER_WORKLOAD } from '../redis-order/draw-plan'
 import type { Violation } from '.'
 
 /**
@@ -36,6 +37,8 @@ export function checkBounds({ plan, peaks, records }: History): Violation[] {
   const hasWeakCalls = records.some(({ level }) => level !== 'QUORUM' && level !== 'ALL')
   const replaysMax = hasWeakCalls || plan.workloads !== undefined ? REPLAYS_MAX : 0
   const requestsMax = ATTEMPTS * calls + REQUESTS_SLACK + sweepMax + keeperMax + replaysMax
+  // A pipeline has many commands in flight, and a command many keys.
+  const hasPipelines = plan.workloads?.names.includes(REDIS_ORDER_WORKLOAD) === true
   for (const { node, inFlight, unanswered, lingeringMutations, memoryBytes, hintBytes } of peaks) {
     const judge = (what: string, value: number, most: number) => {
       if (value <= most) return
@@ -46,7 +49,7 @@ export function checkBounds({ plan, peaks, records }: History): Violation[] {
     // Nor are the calls of other workloads. Each worker has one unanswered call, but its acknowledged
     // writes pile up while a replica is silent (seed 40162620577).
     const held = plan.workloads === undefined ? inFlight : (unanswered ?? inFlight)
-    if (plan.workloads?.style === undefined) judge('requests', held, requestsMax)
+    if (plan.workloads?.style === undefined && !hasPipelines) judge('requests', held, requestsMax)
     // Only collections make mutations, and `records` has no call on one. While a replica is silent,
     // each stays until its deadline, so only the node's own limit bounds them (seed 50809440617).
     judge('acknowledged mutations', lingeringMutations, LINGERING_MAX)

@@ -2,7 +2,6 @@
 import { explain } from '../../linearizable/explain'
 import type { Model, Timed } from '../../linearizable/model'
 import { findOrder } from '../../linearizable/search'
-import { byTier } from '../../tiers'
 import { commandsScript, inMulti } from '../protocols/redis-calls'
 import type { Answer, Command } from '../protocols/redis-client'
 import { OWN_ERRORS, RedisModel, type Result, type Words } from './redis-model'
@@ -24,12 +23,6 @@ export interface Made extends Call, Timed {
   /** Only if the outcome is 'ok'. */
   readonly result?: Result
 }
-
-/**
- * A search that needs more steps is undecided, and fails. A few valid histories in a thousand need
- * more than the gate's: that of seed 967244285 has an order, which takes 441,796 steps to find.
- */
-const STEPS_MAX = byTier(200_000, 5_000_000)
 
 /** Returns the requests of a call. The last answer is that of the call. */
 export function requestsOf({ form, commands, declared }: Call): readonly Command[] {
@@ -58,31 +51,42 @@ function plain(name: string, answer: Answer): Result {
 const MODEL: Model<string, Made> = {
   initial: String(new RedisModel()),
   apply(state, made) {
-    const redis = new RedisModel(state)
-    const results = made.commands.map((words) => redis.run(words))
-    const failure = made.form === 'call' ? results.find(isError) : undefined
-    const result = failure ?? (made.form === 'alone' ? results[0] : results)
-    if (made.outcome === 'ok' && JSON.stringify(result) !== JSON.stringify(made.result)) return []
-    return [failure === undefined ? String(redis) : state]
+    const after = runCall(state, made)
+    const fits = JSON.stringify(after.result) === JSON.stringify(made.result)
+    return made.outcome === 'ok' && !fits ? [] : [after.state]
   },
   traitsOf: ({ commands }) => ({ isRead: commands.every(isRead) }),
-  formatOperation: ({ form, commands, begin, end, outcome, result }) => {
-    const text = commands.map((words) => words.join(' ')).join('; ')
-    return `${begin}..${end} ${form} ${text}: ${outcome === 'ok' ? JSON.stringify(result) : outcome}`
-  },
+  formatOperation: formatCall,
   formatState: (state) => state.replaceAll('"', ''),
 }
 
-export function isRead([name]: Words): boolean {
-  return /^(M?GET|EXISTS|[LZ]RANGE|S(MEMBERS|UNION|INTER|DIFF))$/.test(name!)
+/** Runs a call on the text of a `RedisModel`. */
+export function runCall(
+  state: string,
+  { form, commands }: Call,
+): { state: string; result: Result } {
+  const redis = new RedisModel(state)
+  const results = commands.map((words) => redis.run(words))
+  const failure = form === 'call' ? results.find(isError) : undefined
+  if (failure !== undefined) return { state, result: failure }
+  return { state: String(redis), result: form === 'alone' ? results[0]! : results }
 }
 
-function isError(result: Result): boolean {
+export function formatCall({ form, commands, begin, end, outcome, result }: Made): string {
+  const text = commands.map((words) => words.join(' ')).join('; ')
+  return `${begin}..${end} ${form} ${text}: ${outcome === 'ok' ? JSON.stringify(result) : outcome}`
+}
+
+export function isRead([name]: Words): boolean {
+  return /^((H?M)?GET|EXISTS|[LZ]RANGE|S(MEMBERS|UNION|INTER|DIFF))$/.test(name!)
+}
+
+export function isError(result: Result): boolean {
   return typeof result === 'object' && result !== null && 'error' in result
 }
 
 /** @returns why no order of the calls explains their answers; undefined if one does. */
-export function judge(history: readonly Made[]): string | undefined {
-  const found = findOrder(history, MODEL, STEPS_MAX)
+export function judge(history: readonly Made[], stepsMax?: number): string | undefined {
+  const found = findOrder(history, MODEL, stepsMax)
   return found.verdict === 'linearizable' ? undefined : explain(found, MODEL)
 }

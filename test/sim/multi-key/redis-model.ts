@@ -1,6 +1,6 @@
 /**
- * A slow and obvious Redis, with the commands and options that `draw-calls.ts` uses. A command
- * checks all that can fail before it changes anything.
+ * A slow and obvious Redis, with the commands and options that the simulator's clients use. A
+ * command checks all that can fail before it changes anything.
  */
 
 export type Words = readonly string[]
@@ -17,6 +17,7 @@ type Scored = readonly [member: string, score: number]
 
 interface Contents {
   string: string
+  hash: readonly (readonly [field: string, text: string])[]
   list: readonly string[]
   set: readonly string[]
   zset: readonly Scored[]
@@ -61,6 +62,7 @@ export class RedisModel {
     const result =
       this.onAnyType(name, args) ??
       this.onStrings(name, args) ??
+      this.onHashes(name, args) ??
       this.onLists(name, args) ??
       this.onSets(name, args) ??
       this.onSortedSets(name, args)
@@ -74,6 +76,9 @@ export class RedisModel {
     const { values } = this
     const [from, to, option] = args as [string, string, string?]
     switch (name) {
+      // ACL WHOAMI
+      case 'ACL':
+        return ['default']
       case 'DEL':
         return [args.filter((key) => values.delete(key)).length]
       case 'EXISTS':
@@ -103,15 +108,22 @@ export class RedisModel {
     switch (name) {
       case 'GET':
         return [this.find('string', key) ?? null]
+      case 'GETDEL': {
+        const text = this.find('string', key) ?? null
+        values.delete(key)
+        return [text]
+      }
       case 'MGET':
         return [args.map((each) => (this.is('string', each) ? this.find('string', each)! : null))]
       case 'SET':
       case 'MSET':
+      case 'SETNX':
       case 'MSETNX': {
+        const isConditional = name.endsWith('NX')
         const pairs = pairsOf(args)
-        if (name === 'MSETNX' && pairs.some(([each]) => values.has(each))) return [0]
+        if (isConditional && pairs.some(([each]) => values.has(each))) return [0]
         for (const [each, text] of pairs) values.set(each, ['string', text])
-        return [name === 'MSETNX' ? 1 : 'OK']
+        return [isConditional ? 1 : 'OK']
       }
       case 'APPEND':
         return [this.store(key, ['string', (this.find('string', key) ?? '') + word])]
@@ -123,6 +135,24 @@ export class RedisModel {
         values.set(key, ['string', String(sum)])
         return [sum]
       }
+      default:
+        return undefined
+    }
+  }
+
+  private onHashes(name: string, args: Words): [Result] | undefined {
+    if (!name.startsWith('H')) return undefined
+    const [key, ...rest] = args as [string, ...string[]]
+    const before = this.find('hash', key) ?? []
+    const store = (fields: Iterable<readonly [string, string]>) =>
+      this.store(key, ['hash', [...fields].sort(([a], [b]) => compare(a, b))])
+    switch (name) {
+      case 'HMGET':
+        return [rest.map((field) => new Map(before).get(field) ?? null)]
+      case 'HSET':
+        return [store(new Map([...before, ...pairsOf(rest)])) - before.length]
+      case 'HDEL':
+        return [before.length - store(before.filter(([field]) => !rest.includes(field)))]
       default:
         return undefined
     }

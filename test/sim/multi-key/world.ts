@@ -11,6 +11,7 @@ import { KeyedRandom } from '@cassiopeia/env'
 import { onBrokenInvariant } from '@cassiopeia/protocol'
 import { connectClient, withCluster } from '../../../packages/kv/test/node/support'
 import type { SimulatedCluster } from '../../../packages/server/src'
+import { byTier } from '../../tiers'
 import { pick } from '../protocols/command-patterns'
 import { type Answer, CallError, RedisClient } from '../protocols/redis-client'
 import { type Call, judge, type Made, ownErrorOf, requestsOf, resultOf } from './calls'
@@ -27,6 +28,12 @@ const MEASURING_MS = 3_000
 const HEALING_MS = 12_000
 /** The share of transactions that a WATCH guards. */
 const WATCH_SHARE = 0.15
+
+/**
+ * A search that needs more steps is undecided, and fails. A few valid histories in a thousand need
+ * more than the gate's: that of seed 967244285 has an order, which takes 441,796 steps to find.
+ */
+const STEPS_MAX = byTier(200_000, 5_000_000)
 
 const REFUSALS: Readonly<Record<Limit, RegExp>> = {
   quota: /CASSIO_QUOTA/,
@@ -62,7 +69,7 @@ export async function runMultiKeyWorld(plan: Plan, calls: number): Promise<Repor
   }).finally(stopListening)
   const { history, refused, violations } = world
   violations.push(...broken, ...fatalErrors.map(String))
-  const disorder = judge(history)
+  const disorder = judge(history, STEPS_MAX)
   return { history, refused, violations: disorder ? [...violations, disorder] : violations }
 }
 

@@ -11,6 +11,7 @@ import {
   type Plan,
   PROGRAM_SEEDS,
   PROTOCOL_SEEDS,
+  REDIS_ORDER_SEEDS,
   ROW_WATCH_SEEDS,
   TABLE_SEEDS,
   TRANSACTION_SEEDS,
@@ -31,6 +32,7 @@ const FIRST_SEEDS = {
   lanes: LANE_SEEDS,
   autopilot: AUTOPILOT_SEEDS,
   programs: PROGRAM_SEEDS,
+  redisOrder: REDIS_ORDER_SEEDS,
 }
 /** Not the seeds of the swarm. */
 export const FIRST_SEED = 500_000

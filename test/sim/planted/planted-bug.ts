@@ -27,6 +27,7 @@ export interface ClusterBug extends Planted {
     | 'indexes'
     | 'rowWatches'
     | 'programs'
+    | 'redisOrder'
     | 'lanes'
     | 'autopilot'
   /** Only runs with tables that have this workload alone can. */

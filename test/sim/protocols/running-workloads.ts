@@ -2,6 +2,8 @@ import type { History } from '../history'
 import type { Plan } from '../plan'
 import { PROGRAM_WORKLOAD } from '../programs/draw-programs'
 import { programRun } from '../programs/program-run'
+import { REDIS_ORDER_WORKLOAD } from '../redis-order/draw-plan'
+import { redisOrder } from '../redis-order/workload'
 import { CQL_WORKLOAD } from '../tables/draw-tables'
 import { TableRun } from '../tables/table-run'
 import type { World } from '../world'
@@ -16,6 +18,7 @@ export class RunningWorkloads {
     this.all = (plan.workloads?.names ?? []).map((name) => {
       const scene = new Scene(name, plan, world, history)
       if (name === PROGRAM_WORKLOAD) return { scene, workload: programRun(scene) }
+      if (name === REDIS_ORDER_WORKLOAD) return { scene, workload: redisOrder(scene) }
       const workload = name === CQL_WORKLOAD ? new TableRun(scene) : WORKLOADS[name]!(scene)
       return { scene, workload }
     })
