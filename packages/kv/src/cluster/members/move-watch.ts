@@ -1,7 +1,7 @@
 import { type ClusterMap, type MoveProgress, sum, sumOf } from '@cassiopeia/protocol'
 import type { MemberLoads } from '../gossip/member-loads'
 import type { ClusterView } from '../topology/cluster-view'
-import { reportedSpaceOf } from './disk-margin'
+import { reportedSpaceOf } from '../topology/disk-margin'
 import { isSameChange, type PlanProgress, PlanProgressCount } from './plan/plan-progress'
 
 /** Rates are averages over this time. */

@@ -1,5 +1,5 @@
 import { CassioError, type NodeLoad } from '@cassiopeia/protocol'
-import { type MoveHeadroom, moveHeadroomOf } from '../../cluster/members/disk-margin'
+import { type MoveHeadroom, moveHeadroomOf } from '../../cluster/topology/disk-margin'
 import type { MoverPorts } from './mover-ports'
 import type { MovingPartitions, PartitionTask } from './moving-partitions'
 import type { StepResult } from './work-loop'

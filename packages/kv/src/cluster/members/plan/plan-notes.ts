@@ -12,7 +12,7 @@ import {
   type Scheme,
   sumOf,
 } from '@cassiopeia/protocol'
-import { marginOf } from '../disk-margin'
+import { marginOf } from '../../topology/disk-margin'
 import type { Losses } from './losses'
 import { freeBytesOf } from './plan-figures'
 import type { PlanFacts } from './plan-input'

@@ -1,6 +1,6 @@
 import { type ClusterMap, type ReplicaRow, type RowMove, replicaBits } from '@cassiopeia/protocol'
 import { sitesOf } from '../../topology/cluster-view'
-import type { ReportedSpace } from '../disk-margin'
+import type { ReportedSpace } from '../../topology/disk-margin'
 import { Handover } from './handover'
 import { MachineRule } from './machine-rule'
 import type { Racks } from './rack-spread'
