@@ -88,6 +88,8 @@ class World {
       await cluster.members.ask('change', { removeDeadAfterMs })
       await this.take(step)
       await this.settle(step)
+      // The next loss must not come before a lost voter has been replaced.
+      await cluster.simulation.sleep(5_000)
     }
     for (const index of this.away) {
       this.story.push(`${index} returns`)
