@@ -36,6 +36,8 @@ export interface TailStreamsParts extends StagedTailParts {
   readonly remoteRate: RemoteRate
   readonly generation: number
   readonly view: () => ClusterView
+  /** Called for each page of a pull. @throws CassioError if the disk has no space for it. */
+  readonly admit: (partition: number, bytes: number) => void
 }
 
 type Tail = Omit<RepairTail, 'stream' | 'page' | 'bytesMax'>
@@ -186,6 +188,7 @@ export class TailStreams implements Streams {
     this.running.add(name)
     let bytes = 0
     const onPage = (more: number): undefined => {
+      this.parts.admit(call.partition, more)
       bytes += more
     }
     try {

@@ -115,6 +115,14 @@ export class Mover {
     return this.guard.load
   }
 
+  /** Applies `DiskGuard.admit` to the streams of a partition that this node is joining. */
+  admitPulled(partition: number, bytes: number): void {
+    const task = this.rows.waiting('compare').find((each) => each.partition === partition)
+    if (task !== undefined && task.row.move!.joiner === this.rows.view!.ownIndex) {
+      this.guard.admit(task, bytes)
+    }
+  }
+
   /**
    * Uses this cluster map from now on. This call closes partitions to writes, so make it before any
    * other part of the node uses the map.
@@ -165,7 +173,7 @@ export function openMover(
 ): Mover {
   const { store, local, state, calls, counters, operations, ports } = repair.parts
   const { clock, timers, random, logger, tuning } = ports
-  return new Mover({
+  const mover = new Mover({
     store,
     local,
     stamper: repair.parts.stamper,
@@ -190,4 +198,6 @@ export function openMover(
     limits: repair.limits,
     tuning,
   })
+  repair.admitPulled = (partition, bytes) => mover.admitPulled(partition, bytes)
+  return mover
 }

@@ -87,6 +87,33 @@ test('disk guard: the comparison finds more data than fits: it stops too', () =>
     },
   ))
 
+test('disk guard: the comparison streams a CQL partition that does not fit: it stops too', () => {
+  const streaming = { 'moves.copy': false, 'repair.whole-bytes': 1, 'repair.stream-bytes': 2 ** 15 }
+  return withCluster(
+    {
+      nodes: 1,
+      seed: 1,
+      node: { ...node, replicationFactor: 1 },
+      tuning: { ...tuning, ...streaming },
+    },
+    async (cluster) => {
+      const client = await connectClient(cluster)
+      const { random } = cluster.clientPorts()
+      await cluster.run(async () => {
+        await client.cql.execute('CREATE TABLE t (p int, c int, v blob, PRIMARY KEY (p, c))')
+        for (let c = 0; c < 100; c += 1) {
+          const values = [c, Buffer.from(random.bytes(30_000))]
+          await client.cql.execute('INSERT INTO t (p, c, v) VALUES (1, ?, ?)', values)
+        }
+      })
+      await addSmallNode(cluster)
+      await cluster.advance(20_000)
+      expect(moveOf(cluster)!.waiting).toMatchObject([{ lacksSpace: true }])
+      expect(wasFull(cluster, 1)).toBe(false)
+    },
+  )
+})
+
 deepTest.each([3_000, VALUE_BYTES])(
   'disk guard: values of %d bytes take 80 %% of a disk: an equal disk replaces it',
   (valueBytes) =>
