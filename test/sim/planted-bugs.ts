@@ -32,6 +32,7 @@ import { PARTITION_BUGS } from './planted/partitions'
 import type { PlantedBug } from './planted/planted-bug'
 import { QUORUM_BUGS } from './planted/quorums'
 import { READ_BUGS } from './planted/reads'
+import { REDIS_ORDER_BUGS } from './planted/redis-order'
 import { ROW_WATCH_BUGS } from './planted/row-watches'
 import { SCHEME_BUGS } from './planted/schemes'
 import { SERIAL_BUGS } from './planted/serial'
@@ -63,6 +64,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...HOME_BUGS,
   ...TRANSACTION_BUGS,
   ...CONTENTION_BUGS,
+  ...REDIS_ORDER_BUGS,
   ...COLLECTION_BUGS,
   ...GENERATION_BUGS,
   ...WATCH_BUGS,

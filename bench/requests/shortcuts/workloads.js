@@ -295,7 +295,7 @@ const WORKLOADS = {
     { nodes: 1, callers: 8 },
     (redis, _, caller) => redis.eval(TWO_KEYS, 2, `a${caller}`, `b${caller}`),
   ),
-  'redis.change-chains': pipelinedWords(
+  'redis.batches': pipelinedWords(
     'SETRANGE of one key in each pipeline',
     ':1\r\n'.length,
     (chunk) => [...['SETRANGE', `k${chunk}`, '0', 'v']],
@@ -335,10 +335,6 @@ const WORKLOADS = {
     (redis) => redis.lrangeBuffer('list', 0, 99),
   ),
   'redis.lent-values': pipelined('GET', 8 * KIB * KIB, 1),
-  'redis.plain-mset': pipelinedWords('MSET of 10 keys', '+OK\r\n'.length, (chunk, i) => [
-    'MSET',
-    ...Array.from({ length: 10 }, (_, key) => [`k${chunk}.${(i + key) % 16}`, 'v']).flat(),
-  ]),
   'redis.plain-requests': pipelined('GET', 100, 16),
   'tables.filters': besideDeletes,
   'tables.indexes': byIndex,

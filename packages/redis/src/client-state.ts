@@ -1,8 +1,10 @@
-import type { ClientAccount, ClientKeyspace } from '@cassiopeia/kv'
-import type { ConsistencyCode } from '@cassiopeia/protocol'
+import type { ClientAccount, ClientKeyspace, KeyService } from '@cassiopeia/kv'
+import { type ConsistencyCode, ConsistencyLevel } from '@cassiopeia/protocol'
 import type { RespVersion } from './protocol/reply'
 import type { Subscriptions } from './pubsub/channels'
 import type { WatchedKeys } from './watching/watched-keys'
+
+export type Strength = ReturnType<KeyService['strengthOf']>
 
 /**
  * The state of one client's connection: its protocol version, keyspace, consistency level, name,
@@ -13,6 +15,8 @@ export class ClientState {
   keyspace: ClientKeyspace
   /** The consistency level that the client has chosen, or else that of its keyspace. */
   level: ConsistencyCode
+  /** How `level` compares with a majority of a key's replicas. Set before each request. */
+  strength: Strength = 'majority'
   /** Set by `CLIENT SETNAME`; `library` is set by `CLIENT SETINFO`. */
   name = ''
   readonly library = new Map<string, string>()
@@ -44,6 +48,16 @@ export class ClientState {
   get subscriptions(): number {
     const { subscribed } = this
     return subscribed === undefined ? 0 : subscribed.channels.size + subscribed.patterns.size
+  }
+
+  /**
+   * Whether all commands take effect in their order. If not, only those of each key do. A client
+   * gives the order up by choosing a level below a majority. Reads of one replica cannot show it.
+   */
+  get keepsOrder(): boolean {
+    if (this.strength !== 'less') return true
+    const { ONE, LOCAL_ONE } = ConsistencyLevel
+    return this.chosenLevel === undefined && this.level !== ONE && this.level !== LOCAL_ONE
   }
 
   /** Selects a keyspace. Also call it before each request: the keyspace's level may change. */

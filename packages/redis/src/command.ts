@@ -149,9 +149,11 @@ export interface CommandSpec {
   readonly plan?: KeyPlan
   /**
    * Set if `run` does nothing but apply `plan` to the key, with these options. The command may then
-   * be batched with other changes of that key instead: see `change-chains.ts`.
+   * be batched with other changes of that key instead: see `pipeline-batches.ts`.
    */
   readonly update?: Pick<UpdateOptions, 'mayBeIdle'> | undefined
+  /** Whether a batch may apply `multiKey` in place of `run`. Any `plan` may be applied there. */
+  readonly joinsBatches?: boolean
   /**
    * @param args The arguments without the name. The command may keep and change the array.
    * @param keyspace The keyspace that a script has selected. Used by commands on all keys.
@@ -180,7 +182,8 @@ export class Command {
   }
 
   /**
-   * Returns the hash of the request's key. Requests with the same hash run in order. A request that
+   * Returns the hash of the request's key. Requests with the same hash run in order,
+   * even if the connection keeps no other order. A request that
    * has no single key to be ordered by gets `NO_KEY` (waits for nothing), `EVERY_KEY` (runs alone)
    * or `IN_ORDER` (a transaction).
    */

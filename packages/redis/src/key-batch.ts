@@ -48,7 +48,7 @@ export async function forEach<Item, Result>(
 }
 
 /** Returns the first error of a write that may have been applied, or else the first error. */
-export function gravestOf(errors: readonly Error[]): Error {
+function gravestOf(errors: readonly Error[]): Error {
   return errors.find((error) => (error as CassioError).applied === 'unknown') ?? errors[0]!
 }
 

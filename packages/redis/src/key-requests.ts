@@ -1,9 +1,4 @@
-import {
-  type BudgetWaiter,
-  type ClientKeyspace,
-  OVERHEAD_BYTES,
-  type Requester,
-} from '@cassiopeia/kv'
+import { type BudgetWaiter, type ClientKeyspace, type Requester } from '@cassiopeia/kv'
 import { partitionOfKeyAt } from '@cassiopeia/placement'
 import {
   type CassioError,
@@ -17,9 +12,10 @@ import {
   writeCellParts,
 } from '@cassiopeia/protocol'
 import type { AnswerBudget } from './answer-budget'
-import { gravestOf, partlyDone } from './key-batch'
+import type { ClientState } from './client-state'
+import type { OrderedReads } from './ordered-reads'
 import type { Request } from './protocol/plain-request'
-import { EVERY_KEY, IN_FLIGHT_MAX, type ReplyOrder } from './protocol/reply-order'
+import { EVERY_KEY, IN_FLIGHT_MAX, LOGGED, READS, type ReplyOrder } from './protocol/reply-order'
 import type { RespGateway } from './resp-gateway'
 
 /** Says whether a request has begun. */
@@ -32,31 +28,34 @@ export const BeginResult = Object.freeze({
 })
 export type BeginResult = (typeof BeginResult)[keyof typeof BeginResult]
 
-/** A larger MSET takes the general path, where its cells wait for the write budget one by one. */
-const MANY_BYTES_MAX = 256 * 1024
-
-interface PlainRequester extends Requester, BudgetWaiter {
-  onWritten(number: number): void
-}
+type Choices = Pick<ClientState, 'level' | 'keepsOrder'>
 
 /**
- * The fast path for nearly all requests: GET, MSET, and SET with no option but a time to live. They
+ * The fast path for nearly all requests: GET, and SET with no option but a time to live. They
  * go from the request's bytes to the coordinator and back without allocating an object per key. The
  * caller must have checked each key with `passesGuards`. Each connection has one instance.
  */
 export class KeyRequests {
   /** How many bytes each SET in progress has taken from the node's budget for writes. */
   private readonly budgetedBytes = new Uint32Array(IN_FLIGHT_MAX)
+  /** The key of each SET in progress that must keep its order, as latin1: see `Doubts`. */
+  private readonly keyNames: (string | undefined)[] = []
   private writesInProgress = 0
 
   constructor(
-    private readonly requester: PlainRequester,
+    private readonly requester: Requester & BudgetWaiter,
     private readonly order: ReplyOrder,
+    private readonly reads: OrderedReads,
     private readonly gateway: RespGateway,
   ) {}
 
-  get(level: ConsistencyCode, source: Buffer, from: number, to: number): BeginResult {
+  get({ level, keepsOrder }: Choices, source: Buffer, from: number, to: number): BeginResult {
     if (sizeFault(to - from) !== undefined) return BeginResult.no
+    if (keepsOrder) {
+      if (!this.order.admits(READS)) return BeginResult.later
+      this.reads.get(this.order.begin(READS, to - from), source, from, to)
+      return BeginResult.yes
+    }
     const hash = keyHash(source, from, to)
     if (!this.order.admits(hash)) return BeginResult.later
     const { node, deadlineMs } = this.gateway
@@ -72,41 +71,22 @@ export class KeyRequests {
    * @param valueIndex The index of the word that holds the value.
    * @param ttlMs 0 if the request gives no time to live.
    */
-  set(level: ConsistencyCode, request: Request, valueIndex: number, ttlMs: number): BeginResult {
-    const size = this.cellSize(request, 1, valueIndex)
+  set(choices: Choices, request: Request, valueIndex: number, ttlMs: number): BeginResult {
+    const size = this.cellSize(request, valueIndex)
     if (size === 0) return BeginResult.no
-    const hash = keyHash(request.source, request.starts[1]!, request.ends[1]!)
-    if (!this.order.admits(hash)) return BeginResult.later
-    if (!this.takeBudget(size)) return BeginResult.later
-    const number = this.beginWrite(hash, size)
-    this.put(this.requester, number, level, request, 1, valueIndex, size, hash, ttlMs)
-    return BeginResult.yes
-  }
-
-  /** Executes an MSET that has at most `plainKeysMax` keys, all different. */
-  setMany(level: ConsistencyCode, request: Request): BeginResult {
-    const { source, starts, ends, count } = request
-    const keys = (count - 1) / 2
-    if (!Number.isInteger(keys) || keys > this.gateway.plainKeysMax) return BeginResult.no
-    if (!this.order.admits(EVERY_KEY)) return BeginResult.later
-    const hashes: number[] = []
-    let bytes = 0
-    for (let i = 1; i < count; i += 2) {
-      const size = this.cellSize(request, i, i + 1)
-      const hash = keyHash(source, starts[i]!, ends[i]!)
-      // Two writes of one key would race.
-      if (size === 0 || hashes.includes(hash)) return BeginResult.no
-      hashes.push(hash)
-      bytes += size + OVERHEAD_BYTES
-    }
-    if (bytes > MANY_BYTES_MAX) return BeginResult.no
-    if (!this.takeBudget(bytes)) return BeginResult.later
-    const number = this.beginWrite(EVERY_KEY, bytes)
-    const writes = new ManyWrites(this.requester, keys)
-    for (let i = 1; i < count; i += 2) {
-      const size = this.cellSize(request, i, i + 1)
-      this.put(writes, number, level, request, i, i + 1, size, hashes[i >> 1]!, 0)
-    }
+    const { level, keepsOrder } = choices
+    const { source, starts, ends } = request
+    const { coordinator, counters } = this.gateway.node
+    const hash = keyHash(source, starts[1]!, ends[1]!)
+    let kind = hash
+    if (keepsOrder) kind = coordinator.writes.keepsOrder(size) ? LOGGED : EVERY_KEY
+    if (!this.order.admits(kind) || !this.takeBudget(size)) return BeginResult.later
+    const keyName = keepsOrder ? source.toString('latin1', starts[1], ends[1]) : undefined
+    const number = this.beginWrite(kind, size, keyName)
+    const { cellsTaken } = counters
+    this.put(number, level, request, valueIndex, size, hash, ttlMs)
+    // The write waits for something, such as a stamp or a Paxos round, so it is not in the log yet.
+    if (kind === LOGGED && counters.cellsTaken === cellsTaken) this.order.isolateNewest()
     return BeginResult.yes
   }
 
@@ -147,19 +127,21 @@ export class KeyRequests {
   /**
    * Call this when a request has ended, before it is answered and loses its slot. If it was a SET,
    * its bytes return to the budget for writes.
+   * @returns the SET's key as latin1, if the SET had to keep its order.
    */
-  end(number: number): void {
+  end(number: number): string | undefined {
     const at = this.order.slotOf(number)
     const bytes = this.budgetedBytes[at]!
-    if (bytes === 0) return
+    if (bytes === 0) return undefined
     this.budgetedBytes[at] = 0
     this.writesInProgress -= 1
     this.gateway.node.keyService.budget.give(bytes)
+    return this.keyNames[at]
   }
 
   /** Returns the size of the cell for a key and a value; 0 if the general path must refuse them. */
-  private cellSize({ starts, ends }: Request, keyIndex: number, valueIndex: number): number {
-    const keyBytes = ends[keyIndex]! - starts[keyIndex]!
+  private cellSize({ starts, ends }: Request, valueIndex: number): number {
+    const keyBytes = ends[1]! - starts[1]!
     const valueBytes = ends[valueIndex]! - starts[valueIndex]!
     const { valueBytesMax } = this.gateway.node.settings
     const fits = sizeFault(keyBytes) === undefined && valueBytes <= valueBytesMax
@@ -171,7 +153,7 @@ export class KeyRequests {
   }
 
   /** Registers a write that has taken `bytes` from the budget. Returns its request number. */
-  private beginWrite(hash: number, bytes: number): number {
+  private beginWrite(hash: number, bytes: number, keyName: string | undefined): number {
     const number = this.order.begin(hash, bytes)
     const slot = this.order.slotOf(number)
     invariant(
@@ -179,16 +161,15 @@ export class KeyRequests {
       'each SET gives its bytes back before its slot is used',
     )
     this.budgetedBytes[slot] = bytes
+    this.keyNames[slot] = keyName
     this.writesInProgress += 1
     return number
   }
 
   private put(
-    requester: Requester,
     number: number,
     level: ConsistencyCode,
     { source, starts, ends }: Request,
-    keyIndex: number,
     valueIndex: number,
     size: number,
     hash: number,
@@ -196,8 +177,8 @@ export class KeyRequests {
   ): void {
     const { node, deadlineMs } = this.gateway
     const { writes } = node.coordinator
-    const from = starts[keyIndex]!
-    const to = ends[keyIndex]!
+    const from = starts[1]!
+    const to = ends[1]!
     const valueFrom = starts[valueIndex]!
     const partition = partitionOfKeyAt(source, from, to, hash, node.formedView!.table.partitionBits)
     const at = writes.reserve(size)
@@ -205,42 +186,6 @@ export class KeyRequests {
     writeCellParts(cell, at, source, from, to, valueFrom, ends[valueIndex]!, ValueKind.untyped)
     const lifeMs = ttlMs > 0 ? ttlMs : node.keyspaceRules.ttlOf(source, from, to)
     if (lifeMs > 0) expireCell(cell, at, Math.floor(node.wallMs()) + lifeMs)
-    writes.put(requester, number, level, deadlineMs, cell, at, partition, hash)
-  }
-}
-
-/** Answers an MSET when all its writes have ended. */
-class ManyWrites implements Requester {
-  private written = 0
-  private readonly errors: Error[] = []
-
-  constructor(
-    private readonly owner: PlainRequester,
-    private readonly count: number,
-  ) {}
-
-  get hasGivenUp(): boolean | undefined {
-    return this.owner.hasGivenUp
-  }
-
-  onWritten(number: number): void {
-    this.written += 1
-    this.answerIfLast(number)
-  }
-
-  onFailed(number: number, error: Error): void {
-    this.errors.push(error)
-    this.answerIfLast(number)
-  }
-
-  onFound(): void {}
-
-  onNotFound(): void {}
-
-  private answerIfLast(number: number): void {
-    const { owner, written, errors, count } = this
-    if (written + errors.length < count) return
-    if (errors.length === 0) owner.onWritten(number)
-    else owner.onFailed(number, partlyDone(gravestOf(errors), written, count, 'set'))
+    writes.put(this.requester, number, level, deadlineMs, cell, at, partition, hash)
   }
 }

@@ -1,10 +1,18 @@
-import type { AtomicKeys } from '@cassiopeia/kv'
+import type { AtomicKeys, Elsewhere } from '@cassiopeia/kv'
 import { parseInteger, refusal } from '@cassiopeia/protocol'
 import type { MultiKeyOperation } from './command'
 import { type Caller, type Command, type CommandSpec, planOn } from './command'
 import { forwarderFor } from './forwarding'
-import type { ReplyError } from './protocol/reply'
+import { forEach } from './key-batch'
+import type { Reply, ReplyError } from './protocol/reply'
 import { isCommandError, replyErrorOf } from './protocol/reply-errors'
+import type { RespSession } from './resp-session'
+import { wideOptions } from './wide-transaction'
+
+/** The memory for each key of a transaction during its commit. */
+export const RUNNING_KEY_BYTES: number = 2 * 1024
+/** A command with more keys waits for memory, gets more time, and is not forwarded. */
+const MANY_KEYS = 1_000
 
 /**
  * Returns a command as an operation that a transaction or a script can run.
@@ -50,19 +58,58 @@ export class CommandRunner {
 export function multiKeyCommand(
   spec: Omit<CommandSpec, 'run' | 'multiKey'> & Required<Pick<CommandSpec, 'multiKey'>>,
 ): CommandSpec {
-  const command: CommandSpec = {
-    ...spec,
-    run: (session, args) => {
-      const forwarder = forwarderFor(session, command, args)
-      const operation = spec.multiKey(session, args)
-      return session.gateway.keyService.transact(operation, keysOf(spec, args), {
-        elsewhere: forwarder,
-        client: session,
-        level: session.level,
-      })
-    },
-  }
+  const command: CommandSpec = { ...spec, run: (session, args) => transact(session, command, args) }
   return command
+}
+
+/** Runs a command's `multiKey` as a transaction, however many keys it has. */
+export function transact(
+  session: RespSession,
+  spec: CommandSpec,
+  args: readonly Buffer[],
+): Promise<Reply> {
+  const operation = spec.multiKey!(session, args)
+  return transactOn(session, operation, keysOf(spec, args), forwarderFor(session, spec, args))
+}
+
+/** Like `transact`, for an operation. */
+export async function transactOn<Result>(
+  session: RespSession,
+  operation: (keys: AtomicKeys) => Result,
+  keys: readonly Buffer[],
+  elsewhere?: Elsewhere<Result>,
+): Promise<Result> {
+  const { keyService, largeTransactions, deadlineMs } = session.gateway
+  const options = { client: session, level: session.level }
+  if (keys.length <= MANY_KEYS)
+    return keyService.transact(operation, keys, { ...options, elsewhere })
+  const runningBytes = keys.length * RUNNING_KEY_BYTES
+  await largeTransactions.enter(runningBytes, deadlineMs)
+  try {
+    const wide = wideOptions(session, keys.length)
+    return await keyService.transact(operation, keys, { ...options, ...wide })
+  } finally {
+    largeTransactions.give(runningBytes)
+  }
+}
+
+/**
+ * Like `transact`, for MSET and DEL. They must also reach the replicas of a consistency level above
+ * a majority.
+ */
+export async function writeAtomically(
+  session: RespSession,
+  spec: CommandSpec,
+  args: readonly Buffer[],
+): Promise<Reply> {
+  if (session.strength !== 'more') return transact(session, spec, args)
+  const { gateway, level } = session
+  const keys = keysOf(spec, args)
+  // These reads fail before any change, if too few replicas are up for the level.
+  await forEach(session, keys, (key) => gateway.keyService.readInPlace(key, level, () => 0))
+  const reply = await transact(session, spec, args)
+  await forEach(session, keys, (key) => gateway.keyService.reach(key, level))
+  return reply
 }
 
 /** The key positions that COMMAND shows if only the first key has a fixed position. */
@@ -75,6 +122,15 @@ export function keysOf(
   if (keysIn !== undefined) return keysIn(args)
   if (keys === undefined) return []
   return args.filter((_, index) => isKeyAt(keys, index, args.length))
+}
+
+/** Like `keysOf`, but returns no keys for wrong arguments. The command reports those when it runs. */
+export function namedKeysOf(spec: CommandSpec, args: readonly Buffer[]): readonly Buffer[] {
+  try {
+    return keysOf(spec, args)
+  } catch {
+    return []
+  }
 }
 
 /** Whether the argument with this index is a key. @param count The number of arguments. */

@@ -68,7 +68,7 @@ export interface ReplyWriterOwner {
  * An answer that is ready early is parked until the answers before it are written.
  */
 export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
-  readonly order: ReplyOrder
+  readonly order = new ReplyOrder()
   readonly answers: AnswerBudget
   private readonly out: ReplyBuffer
   /** Whether the connection was ever sent a published message. */
@@ -77,16 +77,13 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
   private behindBytes = 0
   /** Published messages that wait until the first subscription is confirmed. */
   private held: { readonly messages: Message[]; bytes: number } | undefined
-  /** Requests delayed by `afterKeys`. Each starts once request `number` has been answered. */
-  private waiting: { readonly number: number; start(): void }[] | undefined
 
   constructor(
     private readonly owner: ReplyWriterOwner,
     readonly connection: Connection,
     private readonly gateway: RespGateway,
   ) {
-    const { outputPauseBytes, respFullOrder } = gateway.node.settings
-    this.order = new ReplyOrder(respFullOrder)
+    const { outputPauseBytes } = gateway.node.settings
     this.out = new ReplyBuffer(gateway.replyPages)
     this.answers = new AnswerBudget(gateway.outputBudget, outputPauseBytes, this, this.order)
   }
@@ -218,19 +215,6 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
     this.held ??= { messages: [], bytes: 0 }
   }
 
-  /**
-   * Calls `run` once all earlier single-key requests have been answered. Requests that are delayed
-   * in this way start in their original order, and do not hold up later requests.
-   */
-  afterKeys(run: () => Reply | Promise<Reply>): Reply | Promise<Reply> {
-    const number = this.order.lastWithKey()
-    if (number < 0 && this.waiting === undefined) return run()
-    return new Promise((resolve) => {
-      this.waiting ??= []
-      this.waiting.push({ number, start: () => resolve(new Promise((done) => done(run()))) })
-    })
-  }
-
   /** Drops the messages that `holdMessages` has kept, because the subscription has failed. */
   dropHeldMessages(): void {
     this.held = undefined
@@ -297,7 +281,6 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
     this.gateway.lentMemory.settle(this, this.gateway.store)
     this.gateway.unreadMessages.forget(this)
     this.answers.close()
-    this.startWaiting(Number.POSITIVE_INFINITY)
   }
 
   private get replyBytesMax(): number {
@@ -367,16 +350,7 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
     const { order, out } = this
     while (order.pass()) out.write(order.takeParked())
     if (this.held !== undefined) this.releaseMessages(this.held.messages)
-    if (this.waiting !== undefined) this.startWaiting(order.head)
     if (!this.owner.isServing) this.owner.requestFlush()
-  }
-
-  private startWaiting(head: number): void {
-    while (this.waiting !== undefined && this.waiting[0]!.number < head) {
-      const first = this.waiting.shift()!
-      if (this.waiting.length === 0) this.waiting = undefined
-      first.start()
-    }
   }
 
   private releaseMessages(messages: readonly Message[]): void {

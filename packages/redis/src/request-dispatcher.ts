@@ -1,16 +1,16 @@
 import { type BudgetWaiter, checkWaiting, passesGuards, type Requester } from '@cassiopeia/kv'
-import { isKeyspaceKey } from '@cassiopeia/protocol'
-import { ChangeChains } from './change-chains'
+import { type CassioError, ConsistencyLevel, isKeyspaceKey } from '@cassiopeia/protocol'
 import { guardCommand } from './check-command'
-import type { FindCommand } from './command'
-import { Command, NO_KEY } from './command'
+import type { Strength } from './client-state'
+import { Command, type CommandSpec, type FindCommand, NO_KEY } from './command'
 import { BeginResult, KeyRequests } from './key-requests'
-import { OrderedRuns } from './ordered-runs'
-import { orderingOf } from './protocol/pipeline-order'
+import { namedKeysOf } from './multi-key-command'
+import { OrderedReads } from './ordered-reads'
+import { PipelineBatches } from './pipeline-batches'
 import { type PlainName, plainNameOf, plainTtlMs, type Request } from './protocol/plain-request'
 import { type Reply, Status } from './protocol/reply'
 import { replyErrorOf } from './protocol/reply-errors'
-import { EVERY_KEY, IN_ORDER, Ordering } from './protocol/reply-order'
+import { BATCHED, EVERY_KEY, IN_ORDER } from './protocol/reply-order'
 import type { RequestReader } from './protocol/request-reader'
 import type { ReplyWriter } from './reply-writer'
 import type { RespGateway } from './resp-gateway'
@@ -26,6 +26,8 @@ import { wholeRequest, withWholeKeys } from './whole-keys'
  * Limiting the size of requests is not enough, because a short command can have a long answer.
  */
 const TURN_ANSWER_BYTES = 256 * 1024
+/** All keys of a keyspace need the same share of their replicas, so this one stands for them. */
+const ANY_KEY = Buffer.from('k')
 const QUEUED = new Status('QUEUED')
 /** These commands run immediately even between MULTI and EXEC. */
 const NEVER_QUEUED: ReadonlySet<string> = new Set([
@@ -56,20 +58,31 @@ interface DispatchedSession extends RespSession {
 
 /**
  * Starts the request that a connection's reader holds, and passes its result to the writer. Plain
- * GETs, SETs and MSETs take the fast path, `KeyRequests`. Any other command is implemented in
- * `commands/`. Such a command runs now, is batched with other changes of its key (`ChangeChains`)
- * or of other keys (`OrderedRuns`), or is queued until EXEC.
+ * GETs and SETs take the fast path, `KeyRequests`. Any other command is implemented in `commands/`.
+ *
+ * A connection's commands take effect in their order, unless it has given that up
+ * (`ClientState.keepsOrder`). So a command begins when all earlier ones have ended, except that:
+ *
+ * - consecutive commands on keys run as a batch (`PipelineBatches`);
+ * - consecutive GETs overlap (`OrderedReads`), and so do SETs on the only replica of all keys;
+ * - consecutive scripts and EXECs overlap, as transactions of one `line`.
+ *
+ * A write has not ended while its outcome is unknown: see `Doubts`.
  */
 export class RequestDispatcher implements Requester, BudgetWaiter {
   readonly keys: KeyRequests
-  readonly chains: ChangeChains
+  private readonly reads: OrderedReads
+  private readonly batches: PipelineBatches
   private readonly gateway: RespGateway
   private readonly auth: SessionLogin
   private readonly writer: ReplyWriter
   private readonly admission: SessionAdmission
-  private readonly runs: OrderedRuns
   /** Whether the request that waits for admission was already counted for the rate limit. */
   private isCounted = false
+  /** Whether the next request has had to wait for an earlier one outside a batch. */
+  private hasWaited = false
+  /** What `strengthNow` has found last, and for which state. */
+  private known: { view: unknown; keyspace: unknown; level: number; strength: Strength } | undefined
 
   /** @param serve Makes the session retry its requests after they have waited for admission. */
   constructor(
@@ -81,9 +94,9 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     this.gateway = session.gateway
     this.auth = session.auth
     this.writer = session.writer
-    this.keys = new KeyRequests(this, this.writer.order, this.gateway)
-    this.chains = new ChangeChains(session)
-    this.runs = new OrderedRuns(session)
+    this.reads = new OrderedReads(session)
+    this.keys = new KeyRequests(this, this.writer.order, this.reads, this.gateway)
+    this.batches = new PipelineBatches(session, this.reads)
     this.admission = new SessionAdmission(this.gateway, serve)
   }
 
@@ -92,16 +105,30 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     const { reader, session } = this
     const { keyspace } = session
     if (keyspace.id !== 0) session.select(keyspace)
+    session.strength = this.strengthNow()
     const name = this.takesPlainRequests ? plainNameOf(reader) : undefined
-    if (name !== undefined) {
+    if (name !== undefined && !this.isPlainBatched(name)) {
       if (!this.admission.allows(this.session.level)) return false
       const begun = keyspace.id === 0 ? this.beginPlain(name, reader) : this.beginInKeyspace(name)
-      if (begun !== BeginResult.no) {
+      if (begun === BeginResult.later) return this.noteWait()
+      if (begun === BeginResult.yes) {
         session.lastCommand = name
-        return begun === BeginResult.yes
+        this.hasWaited = false
+        return true
       }
     }
     return this.run()
+  }
+
+  /** Whether `startWaiting` must be called again when answers have been sent. */
+  get isWaiting(): boolean {
+    return this.batches.isWaiting || this.reads.isWaiting
+  }
+
+  /** Starts the work for requests that have begun. Call it before yielding. */
+  startWaiting(): void {
+    this.batches.start()
+    this.reads.resume()
   }
 
   get hasGivenUp(): boolean {
@@ -126,7 +153,10 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
   }
 
   onFailed(number: number, error: Error): void {
-    this.keys.end(number)
+    const keyName = this.keys.end(number)
+    if (keyName !== undefined && isUnknown(error)) {
+      this.session.doubts.add([Buffer.from(keyName, 'latin1')])
+    }
     this.writer.answer(number, replyErrorOf(error))
   }
 
@@ -135,34 +165,88 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     const { prefix, id } = this.session.keyspace
     if (name !== 'get' && !this.admission.hasTtlConfirmation(id, this.session.level))
       return BeginResult.no
-    const request = wholeRequest(prefix, reader, name === 'mset' ? 2 : reader.count)
+    const request = wholeRequest(prefix, reader)
     return request === undefined ? BeginResult.no : this.beginPlain(name, request)
   }
 
   private beginPlain(name: PlainName, request: Request): BeginResult {
-    const { keys } = this
+    const { keys, session } = this
     const { source, starts, ends, count } = request
-    const { level } = this.session
-    if (count < 2 || !this.mayUseFastPath(name, request, 1)) return BeginResult.no
+    if (count < 2 || !this.mayUseFastPath(name, request)) return BeginResult.no
     if (name === 'get') {
-      return count === 2 ? keys.get(level, source, starts[1]!, ends[1]!) : BeginResult.no
+      return count === 2 ? keys.get(session, source, starts[1]!, ends[1]!) : BeginResult.no
     }
-    if (name === 'mset') {
-      for (let i = 3; i < count; i += 2) {
-        if (!this.mayUseFastPath(name, request, i)) return BeginResult.no
-      }
-      return keys.setMany(level, request)
-    }
-    if (name === 'set' && count === 3) return keys.set(level, request, 2, 0)
+    if (name === 'set' && count === 3) return keys.set(session, request, 2, 0)
     const ttlMs = plainTtlMs(name, request)
-    return ttlMs > 0 ? keys.set(level, request, name === 'set' ? 2 : 3, ttlMs) : BeginResult.no
+    return ttlMs > 0 ? keys.set(session, request, name === 'set' ? 2 : 3, ttlMs) : BeginResult.no
   }
 
-  /** Whether the key in word `index` passes all guards and needs no audit record. */
-  private mayUseFastPath(name: PlainName, request: Request, index: number): boolean {
+  private strengthNow(): Strength {
+    const { level, keyspace } = this.session
+    if (level === ConsistencyLevel.QUORUM) return 'majority'
+    if (level === ConsistencyLevel.ONE || level === ConsistencyLevel.LOCAL_ONE) return 'less'
+    const { known, gateway } = this
+    const view = gateway.node.formedView
+    if (known?.level === level && known.view === view && known.keyspace === keyspace) {
+      return known.strength
+    }
+    try {
+      const strength = gateway.keyService.strengthOf(keyspace.wholeKey(ANY_KEY), level)
+      this.known = { view, keyspace, level, strength }
+      return strength
+    } catch {
+      // There is no such keyspace, or no cluster yet. Commands on keys will be refused.
+      return 'majority'
+    }
+  }
+
+  /**
+   * Whether a plain request belongs into a batch. GETs overlap by themselves, as do SETs on the only
+   * replica. There a batch pays only if the kinds alternate, which makes the requests wait.
+   */
+  private isPlainBatched(name: PlainName): boolean {
+    const { gateway, batches } = this
+    if (!batches.hasOpen && !(gateway.isSoleReplica ? this.hasWaited : name !== 'get')) return false
+    return this.session.strength === 'majority' && (batches.hasOpen || this.mayOpenBatch)
+  }
+
+  /** A request that no other follows runs alone, so a client without pipelines pays nothing. */
+  private get mayOpenBatch(): boolean {
+    return this.reader.assembling && this.gateway.batchBytesMax > 0
+  }
+
+  /** At other consistency levels than a majority, only atomic changes are what a batch does. */
+  private isBatchable(spec: CommandSpec, keyHash: number): boolean {
+    if (this.session.strength !== 'majority') return spec.update !== undefined
+    return keyHash >= 0 ? spec.plan !== undefined : spec.joinsBatches === true
+  }
+
+  /** @returns false, for `begin`. */
+  private noteWait(): false {
+    const { isFull, newestHash } = this.writer.order
+    // A shortage of memory says nothing about the requests.
+    const isShort = isFull || this.gateway.keyService.budget.hasWaiters
+    this.hasWaited ||= !isShort && newestHash !== BATCHED
+    return false
+  }
+
+  /** Returns the request's hash for the `ReplyOrder`, if it is in no batch. */
+  private hashFor(found: Command | Error, isQueued: boolean, keyHash: number): number {
+    const { session } = this
+    const name = found instanceof Command ? found.spec.name : undefined
+    // These change only the connection, so they need not wait for the EXEC before them.
+    if (isQueued || name === 'multi') {
+      return this.writer.order.newestHash === IN_ORDER ? IN_ORDER : NO_KEY
+    }
+    if (name === 'exec' && session.transaction?.mayOverlap(session) === true) return IN_ORDER
+    return keyHash >= 0 && session.keepsOrder ? EVERY_KEY : keyHash
+  }
+
+  /** Whether the request's key passes all guards and needs no audit record. */
+  private mayUseFastPath(name: PlainName, request: Request): boolean {
     const { source, starts, ends } = request
-    const from = starts[index]!
-    const to = ends[index]!
+    const from = starts[1]!
+    const to = ends[1]!
     // In keyspace 0 the request is the reader's own, and the node has added no prefix. So any
     // keyspace prefix was sent by the client, and the general path must refuse the key.
     if (request === this.reader && isKeyspaceKey(source, from, to)) return false
@@ -185,14 +269,15 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     const hasManyValues =
       keyHash === EVERY_KEY && (spec?.name === 'exec' || spec?.flags.includes('readonly'))
     if (hasManyValues && writer.awaitsRoom()) return false
-    const ordering = spec === undefined ? Ordering.byKey : orderingOf(spec.name, reader)
-    const isInRun = spec !== undefined && this.runs.continues(spec, keyHash, ordering, reader)
-    const hash = isInRun ? IN_ORDER : keyHash
-    const isChained = spec?.update !== undefined && this.gateway.usesChains && !isInRun
-    const chain = isChained ? this.chains.find(spec, hash, reader) : undefined
-    const isAdmitted =
-      chain === undefined ? order.admits(hash, ordering) : order.admitsToChain(hash, ordering)
-    if (!isAdmitted) return false
+    const isBatchable = spec !== undefined && this.isBatchable(spec, keyHash)
+    const batchHash = session.keepsOrder ? BATCHED : keyHash
+    const batch = isBatchable ? this.batches.find(batchHash) : undefined
+    // On the only replica, a read is usually answered on the spot.
+    const isQuick = this.gateway.isSoleReplica && !this.hasWaited && !spec?.flags.includes('write')
+    const isBatched = batch !== undefined || (isBatchable && !isQuick && this.mayOpenBatch)
+    const hash = isBatched ? batchHash : this.hashFor(found, isQueued, keyHash)
+    if (batch === undefined ? !order.admits(hash) : order.isFull) return this.noteWait()
+    if (spec !== undefined && this.admission.waitsForDoubts(spec, session, reader)) return false
     if (spec !== undefined && this.admission.waitsForTtlConfirmation(spec, session)) return false
     const { login } = this.auth
     const mayCount = found instanceof Command && !this.isCounted
@@ -204,8 +289,8 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     if (this.isCounted) return false
     const refusal = this.admission.takeRefusal(spec) ?? rateLimitError
     if (refusal !== undefined || found instanceof Error) session.transaction?.abort()
-    const number = order.begin(hash, reader.bytes, ordering)
-    this.runs.onBegun(number, hash, ordering)
+    const number = order.begin(hash, reader.bytes)
+    this.hasWaited = false
     if (found instanceof Error) {
       const { refusal: limit } = this.auth
       writer.answer(number, limit === undefined ? found : replyErrorOf(limit))
@@ -213,6 +298,7 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     }
     session.lastCommand = found.spec.name
     try {
+      if (refusal !== undefined && spec?.name === 'exec') session.discard()
       if (refusal !== undefined) throw refusal
       checkWaiting(session)
       const { keyspace } = session
@@ -220,22 +306,22 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
       const args = isQueued ? given : withWholeKeys(keyspace, found.spec, given)
       if (!isQueued) guardCommand(session, found.spec, args, keyspace)
       if (!isQueued && !login.isUnchecked) this.auth.keepIfBlocking(found.spec, args, keyspace)
-      if (isChained) {
-        this.chains.add(chain, hash, number, found.spec, args)
+      if (isBatched) {
+        this.batches.add(batch, hash, number, found.spec, args)
         return true
       }
-      const reply = isQueued
-        ? this.enqueue(found, args)
-        : isInRun
-          ? this.runs.run(spec, args)
-          : found.run(session, args)
+      const reply = isQueued ? this.enqueue(found, args) : found.run(session, args)
       if (reply instanceof Promise) {
         if (this.auth.checkBlocked !== undefined) this.auth.endCheckWith(reply)
-        const isRead = hash >= 0 && spec?.plan !== undefined && spec.flags.includes('readonly')
+        const isRead = keyHash >= 0 && spec?.plan !== undefined && spec.flags.includes('readonly')
         const readAgain = isRead ? () => this.readAgain(number, found, args) : undefined
         reply.then(
           (value) => writer.answerInTurns(number, value, readAgain),
-          (error: Error) => this.fail(number, found, error),
+          (error: Error) => {
+            const isInDoubt = isUnknown(error) && found.spec.flags.includes('write')
+            if (isInDoubt) session.doubts.add(namedKeysOf(found.spec, args))
+            this.fail(number, found, error)
+          },
         )
       } else writer.answer(number, reply)
     } catch (error) {
@@ -258,11 +344,12 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     this.onFailed(number, error)
   }
 
-  /** Whether the fast path is allowed. MULTI, subscriptions and rate limits rule it out. */
+  /** Whether the fast path is allowed. MULTI, subscriptions, rate limits and doubts rule it out. */
   private get takesPlainRequests(): boolean {
     const isSpecial = this.session.transaction !== undefined || this.session.subscriptions > 0
     const isRated = this.auth.login.quota?.limits.requestsPerSecond !== undefined
     const mayBegin = this.auth.isAuthorized && !this.admission.isRefused && !isRated
+    if (this.session.doubts.hasAny) return false
     return mayBegin && !isSpecial && !this.hasGivenUp && this.gateway.usesPlainRequests
   }
 
@@ -290,4 +377,8 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     }
     return QUEUED
   }
+}
+
+function isUnknown(error: Error): boolean {
+  return (error as CassioError).applied === 'unknown'
 }

@@ -14,6 +14,7 @@ import {
 import type { CassioError } from '@cassiopeia/protocol'
 import { ClientState } from './client-state'
 import type { FindCommand } from './command'
+import { Doubts } from './doubts'
 import { ReplyError } from './protocol/reply'
 import { closingError } from './protocol/reply-errors'
 import { EVERY_KEY } from './protocol/reply-order'
@@ -59,6 +60,7 @@ export class RespConnection
   readonly startedMs: number
   readonly auth: SessionLogin
   readonly writer: ReplyWriter
+  readonly doubts: Doubts = new Doubts(this)
 
   private readonly reader: RequestReader
   private readonly input: InputShare
@@ -322,7 +324,7 @@ export class RespConnection
         answers.mustDrain = true
       }
       const isBusy = this.isHeld || this.paused || this.isFull || this.reader.assembling
-      if (isBusy || this.dispatcher.chains.isWaiting) this.serve()
+      if (isBusy || this.dispatcher.isWaiting) this.serve()
       else if (this.input.bytes > 0) this.countInput()
     }
   }
@@ -336,12 +338,12 @@ export class RespConnection
 
   /** Executes the requests that have arrived, as far as they may begin now. */
   private serve(): void {
-    const { keys, chains } = this.dispatcher
+    const { dispatcher } = this
     const { answers } = this.writer
     this.isServing = true
-    if (answers.isBehind) keys.readPostponed(this.level, answers, this.keyspace)
+    if (answers.isBehind) dispatcher.keys.readPostponed(this.level, answers, this.keyspace)
     const mayRead = this.serveRequests()
-    chains.start()
+    dispatcher.startWaiting()
     this.reader.settle(this.isHeld)
     this.setReading(this.countInput() && mayRead)
     this.isServing = false

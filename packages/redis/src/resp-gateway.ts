@@ -64,16 +64,16 @@ export interface ConnectedClient extends ClientState, Pick<Subscriber, 'login' |
 }
 
 /**
- * Limits the size of a chain: a batch of pipelined commands that change one key. The limit exists
- * for large collections, whose header cell must list all element changes of the batch.
+ * Limits the arguments of the pipelined commands that run together. The header cell of a large
+ * collection must list all their changes of its elements.
  */
-const CHAIN_BYTES_MAX = 256 * 1024
+const BATCH_BYTES_MAX = 256 * 1024
+/** Limits the batches of all connections to about 2,000 keys. More Paxos rounds would only queue. */
+const BATCH_BUDGET_BYTES_MAX = 4 * 1024 * 1024
 /** Limits forwarded commands and their answers, because each must fit in one frame. */
 export const FORWARDED_BYTES_MAX: number = 1024 * 1024
 /** At most this many keys of one command are read or written at the same time. */
 export const PARALLEL_KEYS_MAX = 128
-/** The most keys of an MSET on the fast path, whose check for duplicates is quadratic. */
-const PLAIN_KEYS_MAX = 64
 /** Limits for clients that have not authenticated yet. AUTH and HELLO need no more. */
 const ANONYMOUS_LIMITS: RequestLimits = {
   argumentsMax: 10,
@@ -133,14 +133,14 @@ export class RespGateway {
   readonly scriptRunner: ScriptRunner
   /** The budget for the arguments of large transactions, which are copied often as they run. */
   readonly largeTransactions: RequestBudget
+  /** The budget for the transactions of `PipelineBatches`. */
+  readonly batchBudget: RequestBudget
   readonly repeatedLines: RepeatedLines
   readonly silence: SilenceTimer
   /** Whether simple reads and writes take the fast path, `KeyRequests`. */
   readonly usesPlainRequests: boolean
-  /** An MSET with up to this many keys takes the fast path too. */
-  readonly plainKeysMax: number
-  /** See `CHAIN_BYTES_MAX`. 0 if chains are switched off. */
-  readonly chainBytesMax: number
+  /** See `BATCH_BYTES_MAX`. 0 if batches are switched off. */
+  readonly batchBytesMax: number
   /** Values of at least this size are sent without a copy. Infinity if that is switched off. */
   readonly lentBytesMin: number
   readonly parallelKeysMax: number
@@ -160,15 +160,13 @@ export class RespGateway {
   ) {
     const tuning = tuningOf(ports)
     this.usesPlainRequests = usesShortcut(ports, 'redis.plain-requests')
-    this.chainBytesMax = usesShortcut(ports, 'redis.change-chains')
-      ? tuning.threshold('redis.chain-bytes', CHAIN_BYTES_MAX, 64)
+    this.batchBytesMax = usesShortcut(ports, 'redis.batches')
+      ? tuning.threshold('redis.chain-bytes', BATCH_BYTES_MAX, 64)
       : 0
     this.lentBytesMin = usesShortcut(ports, 'redis.lent-values')
       ? tuning.threshold('redis.lent-bytes', LENT_BYTES_MIN, 1)
       : Number.POSITIVE_INFINITY
     this.parallelKeysMax = tuning.threshold('redis.keys-at-once', PARALLEL_KEYS_MAX, 1)
-    const plainKeysMax = Math.min(PLAIN_KEYS_MAX, node.settings.operationsMax)
-    this.plainKeysMax = usesShortcut(ports, 'redis.plain-mset') ? plainKeysMax : 0
     this.forwardedAnswerBytesMax = tuning.threshold(
       'redis.passed-answer-bytes',
       FORWARDED_BYTES_MAX,
@@ -214,6 +212,8 @@ export class RespGateway {
     )
     const { operations } = node.settings.memory.limits
     this.largeTransactions = new RequestBudget(operations / 4, timers, () => time.refresh())
+    const batchBytes = Math.min(BATCH_BUDGET_BYTES_MAX, operations / 4)
+    this.batchBudget = new RequestBudget(batchBytes, timers, () => time.refresh())
     this.scripts = new ScriptCache(scripts / 4)
     this.scriptRunner = new ScriptRunner(() => time.refresh(), { memoryBytesMax: scripts })
     this.keyService = node.keyService
@@ -232,9 +232,9 @@ export class RespGateway {
     return this.node.store
   }
 
-  /** Whether pipelined changes of one key are batched in chains. */
-  get usesChains(): boolean {
-    return this.chainBytesMax > 0
+  /** Whether this node is the only replica of all keys. */
+  get isSoleReplica(): boolean {
+    return this.node.formedView?.isSoleEverywhere === true
   }
 
   /** The deadline of a request that begins now. */

@@ -1,5 +1,6 @@
 import type { ClientKeyspace } from '@cassiopeia/kv'
 import type { ConsistencyCode } from '@cassiopeia/protocol'
+import type { Doubts } from './doubts'
 import type { Reply, ReplyError } from './protocol/reply'
 import type { ReplyWriter } from './reply-writer'
 import type { ConnectedClient, RespGateway } from './resp-gateway'
@@ -8,6 +9,7 @@ import type { ConnectedClient, RespGateway } from './resp-gateway'
 export interface RespSession extends ConnectedClient {
   readonly gateway: RespGateway
   readonly writer: ReplyWriter
+  readonly doubts: Doubts
   readonly auth: {
     logIn(user: string, password: Buffer): Promise<void> | undefined
     readonly checkBlocked: (() => void) | undefined
@@ -31,6 +33,7 @@ export interface OpenMulti {
   scriptsSinceFlush: Set<string> | undefined
   level: ConsistencyCode | undefined
   keyspace: ClientKeyspace
+  mayOverlap(session: RespSession): boolean
   run(session: RespSession, watched: ReadonlyMap<string, string>): Promise<Reply>
   abort(): void
   release(): void

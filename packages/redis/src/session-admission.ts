@@ -2,7 +2,9 @@ import { type RequestGate, refusalError, type Waiter } from '@cassiopeia/kv'
 import type { CassioError, ConsistencyCode } from '@cassiopeia/protocol'
 import type { ClientState } from './client-state'
 import type { CommandSpec } from './command'
+import type { Request } from './protocol/plain-request'
 import type { RespGateway } from './resp-gateway'
+import type { RespSession } from './resp-session'
 
 /** Each admission lets this many requests begin, so that their answers share a system call. */
 const TURN_REQUESTS = 16
@@ -15,6 +17,12 @@ const TURN_REQUESTS = 16
 export function takesTurn({ name, flags, isTransaction }: CommandSpec): boolean {
   if (isTransaction === true || name === 'exec') return true
   return (flags.includes('write') || flags.includes('readonly')) && !flags.includes('blocking')
+}
+
+/** Whether a command reads or changes what other clients see. */
+function usesData(spec: CommandSpec): boolean {
+  const { name, flags } = spec
+  return takesTurn(spec) || flags.includes('blocking') || name === 'watch' || name === 'publish'
 }
 
 /** EXEC is never refused, because it must end the connection's transaction. */
@@ -36,6 +44,9 @@ export class SessionAdmission {
   private isWaiting = false
   /** Set if the next request has had to wait for a `TtlConfirmation`. */
   private confirmation: 'awaited' | 'granted' | CassioError | undefined
+  private awaitsDoubts = false
+  /** Why `Doubts` could not be settled. It is the answer to all commands that were waiting. */
+  private doubtsError: CassioError | undefined
 
   /** @param serve Makes the session retry its requests. */
   constructor(
@@ -83,12 +94,32 @@ export class SessionAdmission {
     return true
   }
 
+  /** Whether the next command must wait until `Doubts` are settled. If so, `serve` is called later. */
+  waitsForDoubts(spec: CommandSpec, { doubts, keyspace }: RespSession, request: Request): boolean {
+    if (!doubts.hasAny || this.doubtsError !== undefined || !usesData(spec)) return false
+    if (this.awaitsDoubts) return true
+    this.awaitsDoubts = true
+    const end = (error?: CassioError) => {
+      this.awaitsDoubts = false
+      this.doubtsError = error
+      this.serve()
+      this.doubtsError = undefined
+    }
+    // If the first word is no key, any other key shows as well whether the cluster serves.
+    const { source, starts, ends, count } = request
+    const word = source.subarray(starts[Math.min(1, count - 1)], ends[Math.min(1, count - 1)])
+    doubts.settle(Buffer.concat([keyspace.prefix, word])).then(() => end(), end)
+    return true
+  }
+
   /** Call this as each command begins. If the command is refused, returns the error to send. */
   takeRefusal(spec: CommandSpec | undefined): CassioError | undefined {
     const { confirmation, isRefused } = this
     this.confirmation = undefined
     this.isRefused = false
     if (typeof confirmation === 'object') return confirmation
+    if (this.doubtsError !== undefined && spec !== undefined && usesData(spec))
+      return this.doubtsError
     return isRefused && spec !== undefined && mayRefuse(spec)
       ? refusalError('overloaded')
       : undefined

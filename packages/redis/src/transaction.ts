@@ -19,8 +19,14 @@ import {
 import { checkCommand, checkKey } from './check-command'
 import { Command, type MultiKeyOperation } from './command'
 import { forward, toForward } from './forwarding'
-import { forEach, ReplySizeLimit } from './key-batch'
-import { CommandRunner, keysOf, operationOf } from './multi-key-command'
+import { ReplySizeLimit } from './key-batch'
+import {
+  CommandRunner,
+  keysOf,
+  namedKeysOf,
+  operationOf,
+  RUNNING_KEY_BYTES,
+} from './multi-key-command'
 import { bytesIn, NO_ARRAY, type Reply, ReplyError } from './protocol/reply'
 import { isCommandError, replyErrorOf, unrepeatable } from './protocol/reply-errors'
 import { CHANNEL_BYTES_MAX } from './pubsub/channels'
@@ -35,7 +41,7 @@ import {
   TransactionScans,
 } from './transaction-scans'
 import { TurnLimit } from './turn-limit'
-import { exceedsLimit, warnNotAtomic } from './wide-transaction'
+import { wideOptions } from './wide-transaction'
 
 interface Queued {
   readonly command: Command
@@ -58,8 +64,6 @@ type Watched = ReadonlyMap<string, string>
 const QUEUED_BYTES_MAX = 16 * 1024 * 1024
 /** A transaction whose arguments exceed this size waits until the node has memory to run it. */
 const LARGE_BYTES = 64 * 1024
-/** The memory for each key during a commit. It matters only where keys are not limited. */
-const RUNNING_KEY_BYTES = 2 * 1024
 /** The memory overhead of each queued command and of each of its arguments. */
 const PART_BYTES = 112
 /**
@@ -153,41 +157,46 @@ export class Transaction {
   }
 
   /**
+   * Whether EXEC may begin before earlier transactions of the connection have ended. It must then
+   * join their `line` without a wait, and do nothing after its commit. It may be committed together
+   * with them, so no client may be waiting to see its changes, and its replies should be small.
+   */
+  mayOverlap({ gateway, watched }: RespSession): boolean {
+    const { keyService, waiters, node } = gateway
+    if (watched !== undefined || this.bytes > LARGE_BYTES || !keyService.values.areSmall)
+      return false
+    const isObserved = (key: Buffer) => keyService.isFollowed(key) || waiters.has(key)
+    return this.queue.every(
+      (queued) =>
+        isOnKeys(queued) &&
+        (queued.keyspace.id === 0 || node.ttlConfirmation.allows(queued.keyspace.id)) &&
+        !namedKeys(queued).some(isObserved),
+    )
+  }
+
+  /**
    * Runs the commands in order, as one atomic transaction. Commands without keys, such as PUBLISH,
-   * run after the commit. For the exceptions, see `runPrepared`.
+   * run after the commit.
    *
    * @returns the replies, or NO_ARRAY if a watched key has changed.
    * @throws ReplyError EXECABORT if the node refuses a command of an atomic transaction. Nothing
    *   has changed then.
    */
   run(session: RespSession, watched: Watched): Promise<Reply> {
-    const { node } = session.gateway
     const { queue } = this
     invariant(!this.isAborted, 'a transaction with a refused command is not run')
     this.checkAgain(session, watched)
-    if (node.settings.respAtomicOnly && queue.length > 1) checkIsolated(queue)
     const usesKeys = watched.size > 0 || queue.some(isOnKeys)
-    if (!usesKeys) return this.runEach(session, watched)
+    if (!usesKeys) return this.runRemaining(session, [], [])
     if (!queue.slice(0, dataEnd(queue)).some(isBarrier)) return this.runWhole(session, watched)
     return this.runPrepared(session, watched)
   }
 
-  /**
-   * Runs a queue with barriers. If a key follows a barrier and no transaction can hold the queue,
-   * the commands run one by one.
-   */
+  /** Runs a queue with barriers. */
   private async runPrepared(session: RespSession, watched: Watched): Promise<Reply> {
-    const { queue } = this
-    const flushes = new TransactionFlushes(session, queue.flatMap(namedKeys))
+    const flushes = new TransactionFlushes(session, this.queue.flatMap(namedKeys))
     const prepared = await this.prepare(session, flushes).catch(abort)
-    try {
-      return await flushes.run(() => prepared.runWhole(session, watched))
-    } catch (error) {
-      const keyFollows = queue.findIndex(isBarrier) < queue.findLastIndex(isOnKeys)
-      if (!keyFollows || !exceedsLimit(error)) throw error
-      warnNotAtomic(session)
-      return this.runEach(session, watched)
-    }
+    return prepared.runWhole(session, watched)
   }
 
   /**
@@ -311,7 +320,9 @@ export class Transaction {
         const words = early.get(i)
         if (words !== undefined) runner.run(() => keys.publish(words[0]!, words[1]!))
         const reply = typeof operation === 'function' ? runner.run(operation) : operation
-        left -= bytesIn(reply)
+        const bytes = bytesIn(reply)
+        session.gateway.keyService.values.observe(bytes)
+        left -= bytes
         if (left > 0) return reply
         const message = 'the answers would be too large; split the transaction'
         throw new CassioError('CASSIO_OVERLOADED', message)
@@ -323,7 +334,7 @@ export class Transaction {
     const replies = await session.gateway.keyService.transact(operation, known, {
       elsewhere: staysHere ? undefined : forwarder,
       publish: early.size > 0 ? publish : undefined,
-      ...this.flushes?.optionsFor(byName(known).size),
+      ...(this.flushes && wideOptions(session, byName(known).size)),
       line: session,
       client: session,
       supplyFor: (error) => {
@@ -347,11 +358,6 @@ export class Transaction {
       if (isScan(command.spec)) scans.push({ spec: command.spec, args, keyspace, number })
     }
     return scans
-  }
-
-  private async runEach(session: RespSession, watched: Watched): Promise<Reply> {
-    if (await hasChanged(session, watched)) return NO_ARRAY
-    return this.runRemaining(session, [], [])
   }
 
   /** Runs the commands that have no entry in `operations` one by one, and adds their replies. */
@@ -456,12 +462,7 @@ async function admitted(
 }
 
 function namedKeys({ command, args }: Queued): readonly Buffer[] {
-  try {
-    return keysOf(command.spec, args)
-  } catch {
-    // The command reports its wrong arguments when it runs.
-    return []
-  }
+  return namedKeysOf(command.spec, args)
 }
 
 /** Whether a command names keys, even if it cannot run within the transaction. */
@@ -472,16 +473,6 @@ function isAboutKeys({ spec }: Command): boolean {
 /** Whether a command reads or changes keys within the transaction. */
 function isOnKeys({ command: { spec } }: Queued): boolean {
   return spec.plan !== undefined || spec.multiKey !== undefined
-}
-
-/** Enforces `respAtomicOnly`. @throws ReplyError EXECABORT if the queue cannot be atomic. */
-function checkIsolated(queue: readonly Queued[]): void {
-  const outside = queue.find(
-    (each) => !isOnKeys(each) && (isAboutKeys(each.command) || each.command.spec.alone === true),
-  )
-  if (outside === undefined) return
-  const why = `${outside.command.spec.name.toUpperCase()} cannot be atomic with other commands`
-  throw aborted(`: ${why}, and this node accepts only atomic transactions`)
 }
 
 /**
@@ -526,15 +517,6 @@ function parseOperation(
   } catch (error) {
     return isCommandError(error) ? error : abort(error)
   }
-}
-
-async function hasChanged(session: RespSession, watched: Watched): Promise<boolean> {
-  const names = [...watched.keys()]
-  if (names.length === 0) return false
-  const stamps = await forEach(session, names, (name) =>
-    session.gateway.keyService.versionOf(Buffer.from(name, 'latin1'), session.level),
-  )
-  return names.some((name, i) => watched.get(name) !== stamps[i])
 }
 
 /** Throws CASSIO_NO_KEYSPACE if the command's keyspace was dropped since it was queued. */

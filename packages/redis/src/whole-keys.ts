@@ -68,14 +68,12 @@ export function prefixOf(key: Buffer): Buffer {
 }
 
 /**
- * Returns a copy of a fast-path request, with `prefix` in front of each key.
- * @param step The keys are the words 1, 1 + step, 1 + 2 * step, and so on.
- * @returns undefined if a key is empty.
+ * Returns a copy of a fast-path request, with `prefix` in front of its key.
+ * @returns undefined if the key is empty.
  */
-export function wholeRequest(prefix: Buffer, request: Request, step: number): Request | undefined {
+export function wholeRequest(prefix: Buffer, request: Request): Request | undefined {
   const { count } = request
-  const keys = Math.ceil((count - 1) / step)
-  const bytes = request.ends[count - 1]! - request.starts[0]! + keys * KEYSPACE_PREFIX_BYTES
+  const bytes = request.ends[count - 1]! - request.starts[0]! + KEYSPACE_PREFIX_BYTES
   const source = Buffer.allocUnsafe(bytes)
   const starts: number[] = []
   const ends: number[] = []
@@ -83,7 +81,7 @@ export function wholeRequest(prefix: Buffer, request: Request, step: number): Re
   for (let i = 0; i < count; i += 1) {
     const [from, to] = [request.starts[i]!, request.ends[i]!]
     starts.push(at)
-    if (i > 0 && (i - 1) % step === 0) {
+    if (i === 1) {
       if (from === to) return undefined
       source.set(prefix, at)
       at += prefix.length

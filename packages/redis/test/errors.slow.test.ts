@@ -93,10 +93,12 @@ describe('resp: errors', () => {
       expect(await ask(`SET ${lost} 1`)).toEqual([isDown])
       expect(await ask(`INCR ${lost}`, `INCR ${live}`)).toEqual([isFinal, 1])
       expect(await ask(`SET ${lost} 1`, `INCR ${live}`)).toEqual([isFinal, 2])
-      expect(await ask(`MSET ${lost} 1`)).toEqual([`${isDown}; 0 of 1 keys are set`])
+      await ask('CASSIO.CONSISTENCY ONE')
       expect(await ask(`MSET ${live} 5 ${lost} 1`)).toEqual([`${isFinal}; 1 of 2 keys are set`])
       expect(await ask(`DEL ${live} ${lost}`)).toEqual([`${isFinal}; 1 of 2 keys are deleted`])
+      await ask('CASSIO.CONSISTENCY QUORUM')
       // Nothing of these was done.
+      expect(await ask(`MSET ${live} 5 ${lost} 1`)).toEqual([isDown])
       const script = "return{redis.call('incr',KEYS[1]),redis.call('incr',KEYS[2])}"
       expect(await ask(`EVAL ${script} 2 ${live} ${lost}`)).toEqual([isDown])
       await ask('MULTI')

@@ -47,15 +47,6 @@ test(`key requests: random SETs with times and MSETs, seed ${seed}: as by the ta
   expect(await run({})).toEqual(await run({ shortcutsOff: ['redis.plain-requests'] }))
 })
 
-test('key requests: an MSET without a majority: the error counts the keys that are set', async () => {
-  await withCluster({ nodes: 3, seed: 1 }, async (cluster) => {
-    const client = await RespClient.dial(cluster)
-    await cluster.run(Promise.all([1, 2].map((node) => cluster.kill(node))))
-    const answer = await cluster.run(client.ask('MSET', 'a', 1, 'b', 2, 'c', 3))
-    expect(errorText(answer)).toMatch(/; 0 of 3 keys are set$/)
-  })
-})
-
 test('key requests: pipelines of large SETs to a small store: none is refused', async () => {
   const node = { memoryBytesMax: 16 * 1024 * 1024 }
   await withCluster({ nodes: 1, seed: 1, node }, async (cluster) => {

@@ -31,7 +31,6 @@ describe('lone node', () => {
   test('lone node: no disk space to reserve stamps: waiting writes are refused immediately', async () => {
     await withCluster({ nodes: 1, seed: 4 }, async (cluster) => {
       const sdk = await connectClient(cluster)
-      const redis = await RespClient.dial(cluster)
       const timestamp = cluster.machine(0).ports.clock.wallMs() + 5_000
       await cluster.run(sdk.set('a', 'from the future', { timestamp }))
       // Some file systems need room even to overwrite what is there.
@@ -42,6 +41,7 @@ describe('lone node', () => {
       })
       // The first one learns of the newer version, above which all others are stamped.
       for (const key of ['a', 'b']) {
+        const redis = await RespClient.dial(cluster)
         const answer = await cluster.run(redis.ask('SET', key, 1), 100)
         expect((answer as Error).message).toMatch(/^ERR CASSIO_DISK_FULL/)
       }
@@ -149,6 +149,8 @@ test('single replica: a write waits for the disk while many others pass: its byt
     const answer = one.ask('SET', own, 'now')
     await cluster.advance(2)
     const two = await RespClient.dial(cluster, 0, 'redis-2')
+    // Otherwise its pipelines would be transactions, whose record may lie on the slow disk.
+    await cluster.run(two.ask('CASSIO.CONSISTENCY', 'ONE'))
     for (let round = 0; round < 3; round += 1) {
       const bytes = others.map((key) => encodeRequest(['SET', key, `${round}`.padEnd(500, 'x')]))
       two.write(Buffer.concat(bytes))

@@ -1,4 +1,3 @@
-import type { NodeOptions } from '@cassiopeia/server'
 import { byTier } from '../../../test/tiers'
 import { withCluster } from '../../kv/test/node/support'
 import { ON_KEYS, withKeys } from './permissions/examples'
@@ -59,7 +58,7 @@ test('resp: every command with a key, in a pipeline or in MULTI: it keeps its pl
 })
 
 test('resp: OBJECT and MEMORY in MULTI: the transaction stays atomic', async () => {
-  await withCluster({ nodes: 1, seed: 1, node: { respAtomicOnly: true } }, async (cluster) => {
+  await withCluster({ nodes: 1, seed: 1 }, async (cluster) => {
     const caller = new Caller(await RespClient.dial(cluster), cluster)
     await caller.ask('SET k old')
     await cluster.advance(3_000)
@@ -84,54 +83,6 @@ test.each([1, 3])('resp: PUBLISH in a pipeline: follows the writes before it, %d
     }
   }),
 )
-
-const TIMEOUT_MS = 200
-
-/** Returns the pipelines in which none waits. Each write times out, so waiting shows as time. */
-async function overlapping(pipelines: readonly string[], node: Partial<NodeOptions> = {}) {
-  const found: string[] = []
-  const options = { seed: 1, node: { partitionBits: 10, respTimeoutMs: TIMEOUT_MS, ...node } }
-  await withCluster(options, async (cluster) => {
-    const caller = new Caller(await RespClient.dial(cluster), cluster)
-    for (const [i, pipeline] of pipelines.entries()) {
-      const requests = pipeline.replaceAll('$', `${i}:`).split('; ')
-      for (const other of [1, 2]) cluster.pause(other)
-      const beganMs = cluster.simulation.nowMs
-      await caller.pipeline(requests)
-      if (cluster.simulation.nowMs - beganMs < 1.5 * TIMEOUT_MS) found.push(pipeline)
-      for (const other of [1, 2]) cluster.resume(other)
-      await cluster.advance(1_000)
-    }
-  })
-  return found
-}
-
-const INDEPENDENT = [
-  'SET $a 1; SET $b 1',
-  'GET $a; GET $b',
-  'INCR $a; SET $b nx EX 9; GET $c; INCR $a',
-]
-const ORDERED = [
-  ...['SET $a 1 PX 900 nx', 'SETNX $a 1', 'HSETNX $a f 1', 'ZADD $a CH NX 1 v', 'LPOP $a'].flatMap(
-    (conditional) => [`${conditional}; GET $b`, `${conditional}; INCR $b`],
-  ),
-  ...['DEL $b', 'HDEL $b f', 'RPUSH $b v', 'XADD $b * f v'].flatMap((last) => [
-    `SET $a 1; ${last}`,
-    `HSET $a f 1; ${last}`,
-  ]),
-  // The last command must not join the chain of the first.
-  'RPUSH $a v; INCR $b; RPUSH $a v',
-  'INCR $a; SETNX $b 1; INCR $a',
-  'DEL $a; DEL $b',
-]
-
-test('resp: pipelines: only conditional writes, deletes and pushes are ordered across keys', async () => {
-  expect(await overlapping([...INDEPENDENT, ...ORDERED])).toEqual(INDEPENDENT)
-})
-
-test('resp: pipelines with respFullOrder: no commands overlap', async () => {
-  expect(await overlapping(INDEPENDENT, { respFullOrder: true })).toEqual([])
-})
 
 test('resp: a lock is taken and freed in pipelines: it excludes', () =>
   withCluster({ seed: 1, node: { partitionBits: 10 } }, async (cluster) => {

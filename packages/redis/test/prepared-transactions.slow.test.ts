@@ -1,4 +1,3 @@
-import { sleep } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
 import { withCluster } from '../../kv/test/node/support'
 import { RespClient } from './resp-client'
@@ -48,7 +47,6 @@ test.each([
   [1, `${'FLUSHDB,'.repeat(20)}INCR n`],
   [1, 'HELLO 3 SETNAME x,INCR n,CASSIO.EXPLAIN n,INCR m'],
   [1_000, 'INCR n,FLUSHDB,INCR n'],
-  [1_500, 'INCR n,FLUSHDB,INCR n'],
 ])(
   'resp: %d keys, and a watched one changes just before the commit: %s does nothing',
   (count, lines) =>
@@ -80,94 +78,33 @@ test.each([
 /** The arguments of an MSET that sets the keys from 0 on to 7. */
 const sevens = (count: number) => Array.from({ length: count }, (_, i) => [i, 7]).flat()
 
-interface Scene {
-  readonly cluster: Parameters<Parameters<typeof withCluster>[1]>[0]
-  readonly client: RespClient
-  /** A client of the last node. */
-  readonly other: RespClient
-  /** Runs `step` when the first node begins its sweep, which then takes longer than a lock lasts. */
-  onSweep(step: () => Promise<unknown>): void
-}
-
-const withManyKeys = (nodes: number, body: (scene: Scene) => Promise<void>) =>
-  withCluster({ ...OPTIONS, nodes }, async (cluster) => {
-    const [client, other] = [
-      await RespClient.dial(cluster),
-      await RespClient.dial(cluster, nodes - 1),
-    ]
-    await cluster.run(client.ask('MSET', ...sevens(1_100)))
-    const { context } = cluster.node(0)
-    const scan = context.scan.bind(context)
-    const onSweep = (step: () => Promise<unknown>) => {
-      let scans = 0
-      jest.spyOn(context, 'scan').mockImplementation(async (params, ...rest) => {
-        if (params.partition === 0 && ++scans === 2) await step()
-        if (scans === 2) await sleep(context.transport.timers, 200)
-        return scan({ ...params, limit: 100 }, ...rest)
-      })
-    }
-    await body({ cluster, client, other, onSweep })
-  })
-
 test.each([1, 3])(
-  'resp: a large flush on %d nodes: scans and scripts see it at its place',
+  'resp: a flush amid a MULTI on %d nodes: scans and scripts see it at its place',
   (nodes) =>
-    withManyKeys(nodes, async ({ cluster, client }) => {
+    withCluster({ ...OPTIONS, nodes }, async (cluster) => {
+      const client = await RespClient.dial(cluster)
+      await cluster.run(client.ask('MSET', ...sevens(10)))
       const get = (key: number) => `EVAL return(redis.call('get','${key}')) 0`
       const scans = ['DBSIZE', 'KEYS *', 'RANDOMKEY', 'SCAN 0 COUNT 5000']
       const asked = exec(client, 'DBSIZE', get(1), 'FLUSHDB', get(2), 'INCR 3', ...scans, 'GET 4')
-      expect(await cluster.run(asked)).toEqual([
-        1_100,
-        '7',
-        'OK',
-        null,
-        1,
-        1,
-        ['3'],
-        '3',
-        ['0', ['3']],
-        null,
-      ])
+      const scanned = [1, ['3'], '3', ['0', ['3']]]
+      expect(await cluster.run(asked)).toEqual([10, '7', 'OK', null, 1, ...scanned, null])
       expect(await cluster.run(client.ask('KEYS', '*'))).toEqual(['3'])
     }),
 )
 
-test.each([1, 3])('resp: a large flush on %d nodes: users of its keys wait for it', (nodes) =>
-  withManyKeys(nodes, async ({ cluster, client, other, onSweep }) => {
-    let later: Promise<unknown> | undefined
-    onSweep(async () => {
-      later = exec(other, 'INCR 0', 'INCR 1', 'INCR 2')
-    })
-    await cluster.run(client.ask('WATCH', 1))
-    expect(await cluster.run(exec(client, 'INCR 0', 'FLUSHDB', 'INCR 0'))).toEqual([8, 'OK', 1])
-    expect(await cluster.run(later!)).toEqual([2, 1, 1])
-    expect(await cluster.run(client.ask('DBSIZE'))).toBe(3)
+test.each([
+  [1_001, 'INCR 0,FLUSHDB,INCR n', /EXECABORT .* can flush 1000 keys; flush before MULTI/],
+  [2, `FLUSHDB,SET 0 ${'x'.repeat(1_500_000)},INCR n`, /EXECABORT .*VALUE_TOO_LARGE/],
+])('resp: a MULTI that flushes %d keys cannot be atomic: nothing changes', (count, lines, error) =>
+  withCluster({ ...OPTIONS, nodes: 1 }, async (cluster) => {
+    const client = await RespClient.dial(cluster)
+    await cluster.run(client.ask('MSET', ...sevens(count)))
+    expect(String(await cluster.run(exec(client, ...lines.split(','))))).toMatch(error)
+    expect(await cluster.run(client.ask('MGET', 0, 1, 'n'))).toEqual(['7', '7', null])
+    expect(await cluster.run(client.ask('DBSIZE'))).toBe(count)
   }),
 )
-
-test.each([1, 3])('resp: two large flushes on %d nodes lock different keys: both end', (nodes) =>
-  withManyKeys(nodes, async ({ cluster, client, other }) => {
-    const asked = [client, other].map((each, i) => exec(each, 'FLUSHDB', `INCR ${i}`))
-    expect(String(await cluster.run(Promise.all(asked)))).toBe('OK,1,OK,1')
-  }),
-)
-
-test('resp: a large flush stalls, and a watched key changes: EXEC fails, and is not null', () =>
-  withManyKeys(3, async ({ cluster, client, other, onSweep }) => {
-    onSweep(() => other.ask('INCR', 1))
-    await cluster.run(client.ask('WATCH', 1))
-    const reply = await cluster.run(exec(client, 'INCR 0', 'FLUSHDB', 'INCR n'))
-    expect(String(reply)).toMatch(/flush had begun: .* may have been applied/)
-    expect(await cluster.run(client.ask('MGET', 0, 1, 'n'))).toEqual(['7', '8', null])
-  }))
-
-test('resp: a large flush fails: no other command has run', () =>
-  withManyKeys(1, async ({ cluster, client, onSweep }) => {
-    onSweep(() => Promise.reject(new CassioError('CASSIO_OVERLOADED', 'failed')))
-    const reply = await cluster.run(exec(client, 'INCR 0', 'FLUSHDB', 'INCR n'))
-    expect(String(reply)).toMatch(/^Error: ERR .* may have been applied/)
-    expect(await cluster.run(client.ask('MGET', 0, 'n'))).toEqual(['7', null])
-  }))
 
 test('resp: a MULTI with HELLO writes more than 20,000 keys: it is atomic', () =>
   withCluster({ ...OPTIONS, nodes: 1 }, async (cluster) => {
@@ -182,7 +119,7 @@ test.each([
   ['FLUSHDB,INCR n', 'CASSIO_QUOTA', 'none', /^Error: OOM/, ['old']],
   ['FLUSHDB,INCR n', 'CASSIO_OVERLOADED', 'none', /^Error: TRYAGAIN/, ['old']],
   ['FLUSHDB,INCR n', 'CASSIO_TIMEOUT', 'none', /^Error: ERR CASSIO_TIMEOUT/, ['old']],
-  ['FLUSHDB,INCR n', 'CASSIO_VALUE_TOO_LARGE', 'none', /^OK,1$/, ['n']],
+  ['FLUSHDB,INCR n', 'CASSIO_VALUE_TOO_LARGE', 'none', /^Error: ERR/, ['old']],
   ['INCR n,FLUSHDB', 'CASSIO_VALUE_TOO_LARGE', 'none', /^Error: ERR/, ['old']],
   ['FLUSHDB,INCR n', 'CASSIO_TIMEOUT', 'unknown', /^Error: .*may have been/, ['old']],
   ['FLUSHDB,INCR n', 'CASSIO_UNAVAILABLE', 'none', /^Error: CLUSTERDOWN/, ['old']],

@@ -81,28 +81,6 @@ describe('resp transactions', () => {
     })
   })
 
-  test('resp: transactions: refused if they cannot be atomic and the node requires that', async () => {
-    const REFUSED =
-      'EXECABORT Transaction discarded because of: FLUSHALL cannot be atomic with other commands, and this node accepts only atomic transactions'
-    const options = { nodes: 1, seed: 4, node: { respAtomicOnly: true } }
-    await withCluster(options, async (cluster) => {
-      const client = await RespClient.dial(cluster)
-      const expectExec = (requests: readonly string[], answer: string | readonly unknown[]) =>
-        expectAnswers(cluster, client, [
-          ['MULTI', 'OK'],
-          ...requests.map((request) => [request, 'QUEUED'] as const),
-          ['EXEC', answer],
-        ])
-      await expectExec(['SET a 1', 'INCR a', 'GET a'], ['OK', 2, '2'])
-      await expectExec(['PING', 'SET b 1', 'ECHO hi'], ['PONG', 'OK', 'hi'])
-      await expectExec(['SET a 5', 'SET b 5'], ['OK', 'OK'])
-      await expectExec(['MSET a 6 b 6', 'DEL a b c'], ['OK', 2])
-      await expectExec(['SET a 7', 'FLUSHALL'], REFUSED)
-      await expectExec(['FLUSHALL'], ['OK'])
-      await expectAnswers(cluster, client, [['MGET a b', [null, null]]])
-    })
-  })
-
   test('resp: counters in transactions of several clients: each counts', async () => {
     await withCluster({ nodes: 3, seed: 4 }, async (cluster) => {
       const clients = await Promise.all([0, 1, 2].map((node) => RespClient.dial(cluster, node)))

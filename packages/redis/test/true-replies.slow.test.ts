@@ -161,8 +161,11 @@ test.each([[[0, 1, 2]], [[1, 2]]])(
       await cluster.run(Promise.all(full.map((node) => cluster.restart(node))))
       await cluster.advance(3_000)
       const caller = new Caller(await RespClient.dial(cluster), cluster)
-      await caller.expect(['SET f 1', /^ERR CASSIO_/], ['DEL a', 1])
+      await new Caller(await RespClient.dial(cluster), cluster).expect(['SET f 1', /^ERR CASSIO_/])
+      await caller.expect(['DEL a b', /DISK_FULL .* delete one key with each/], ['DEL a', 1])
+      const beganMs = cluster.simulation.nowMs
       expect(await caller.pipeline(['DEL b', 'DEL c', 'DEL d', 'DEL e'])).toEqual([1, 1, 1, 1])
+      expect(cluster.simulation.nowMs - beganMs).toBeLessThan(1_000)
       const emptying = ['GETDEL s', 'ZREM z m', 'LTRIM l 1 0', 'HDEL h f']
       expect(await caller.pipeline(emptying)).toEqual(['1', 1, 'OK', 1])
     }),

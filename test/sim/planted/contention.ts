@@ -7,9 +7,11 @@ import { TransactionCoordinator } from '../../../packages/kv/src/replication/tra
 import type { Job } from '../../../packages/kv/src/replication/transactions/transaction-job'
 import { KeyService } from '../../../packages/kv/src/services/keys/key-service'
 import { TransactionKeys } from '../../../packages/kv/src/services/keys/transaction-keys'
-import { type Chain, ChangeChains } from '../../../packages/redis/src/change-chains'
 import { KnownReplies } from '../../../packages/redis/src/known-replies'
-import { ReplyOrder } from '../../../packages/redis/src/protocol/reply-order'
+import {
+  type Batch as CommandBatch,
+  PipelineBatches,
+} from '../../../packages/redis/src/pipeline-batches'
 import { type PlantedBug, replace } from './planted-bug'
 
 /** Bugs that show when clients of several nodes contend for keys. */
@@ -23,19 +25,24 @@ export const CONTENTION_BUGS: readonly PlantedBug[] = [
     plant: () => replace(RecordSlots, 'hasKeptLocks', () => async () => true),
   },
   {
-    name: 'a command joins a chain of changes in front of earlier ones',
+    name: 'a command joins a batch in front of earlier ones',
     workload: 'pipelines',
     needs: [],
     seedsMax: 12,
     rules: ['pipeline-order'],
     plant: () =>
       replace(
-        ChangeChains,
+        PipelineBatches,
         'add',
         (add) =>
-          function (this: ChangeChains, chain: Chain | undefined, ...rest: unknown[]) {
-            add.call(this, chain, ...rest)
-            chain?.links.unshift(chain.links.pop()!)
+          function (this: PipelineBatches, batch: CommandBatch | undefined, ...rest: unknown[]) {
+            add.call(this, batch, ...rest)
+            if (batch === undefined) return
+            // The replies stay in their places.
+            const numbers = batch.commands.map(({ number }) => number)
+            batch.commands.unshift(batch.commands.pop()!)
+            for (const [i, each] of batch.commands.entries())
+              Object.assign(each, { number: numbers[i] })
           },
       ),
   },
@@ -46,23 +53,6 @@ export const CONTENTION_BUGS: readonly PlantedBug[] = [
     seedsMax: 12,
     rules: ['counted-once'],
     plant: () => replace(KeyService, 'strengthOf', () => () => 'less'),
-  },
-  {
-    name: 'a pipeline is ordered only by key',
-    workload: 'counters',
-    needs: [],
-    seedsMax: 12,
-    rules: ['one-holder'],
-    plant: () =>
-      replace(
-        ReplyOrder,
-        'admits',
-        (admits) =>
-          function (this: { barrier: number }, hash: number, ahead: number) {
-            this.barrier = -1
-            return admits.call(this, hash, ahead)
-          },
-      ),
   },
   {
     // Few seeds make the log of their pipelines a large collection.

@@ -4,8 +4,7 @@ import { REDIS_ORDER_SEEDS } from '../plan'
 import { formatFailure } from '../report'
 import { runSeed } from '../run'
 
-// The nodes do not keep these rules yet.
-describe.skip('simulation: pipelines and commands on several keys', () => {
+describe('simulation: pipelines and commands on several keys', () => {
   testSeeds('redis order: all rules hold', byTier(3, 20), async (seed) => {
     const result = await runSeed(REDIS_ORDER_SEEDS + seed)
     if (result.violations.length > 0) throw new Error(formatFailure(result))

@@ -80,12 +80,11 @@ export const PUBLISHING_COMMANDS: readonly CommandSpec[] = [
     since: '2.0.0',
     arguments: [CHANNEL, argument('message')],
     summary: "Sends a message to a channel's subscribers on all nodes. Returns their number.",
-    run: ({ gateway, level, writer, executing }, [channel, message]) => {
+    run: ({ gateway, level, executing }, [channel, message]) => {
       checkChannelSize(channel!)
       const sent = executing?.sent?.get(message!)
       if (sent !== undefined) return sent
-      // Wait for this client's earlier writes, so a subscriber that gets the message sees them.
-      return writer.afterKeys(() => gateway.publish(channel!, message!, isLocalLevel(level)))
+      return gateway.publish(channel!, message!, isLocalLevel(level))
     },
   },
   {

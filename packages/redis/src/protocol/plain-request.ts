@@ -2,7 +2,7 @@ import { smallIntegerIn } from '@cassiopeia/protocol'
 import type { RequestReader } from './request-reader'
 
 /** The commands that can take the fast path, `KeyRequests`. */
-export type PlainName = 'get' | 'set' | 'setex' | 'mset'
+export type PlainName = 'get' | 'set' | 'setex'
 
 export type Request = Pick<RequestReader, 'source' | 'starts' | 'ends' | 'count'>
 
@@ -10,7 +10,6 @@ const GET = 0x676574
 const SET = 0x736574
 const EX = 0x6578
 const PX = 0x7078
-const M = 0x6d
 /** OR-ing this bit turns an ASCII letter into lower case, and no other byte into a letter. */
 const LOWER = 0x20
 /** The fast path's maximum time to live. Only the general path caps the expiry time. */
@@ -23,9 +22,6 @@ export function plainNameOf({ source, starts, ends }: Request): PlainName | unde
   if (length === 3) {
     const name = threeLetters(source, at)
     return name === GET ? 'get' : name === SET ? 'set' : undefined
-  }
-  if (length === 4) {
-    return (source[at]! | LOWER) === M && threeLetters(source, at + 1) === SET ? 'mset' : undefined
   }
   const isSetex = length === 5 && threeLetters(source, at) === SET
   return isSetex && twoLetters(source, at + 3) === EX ? 'setex' : undefined

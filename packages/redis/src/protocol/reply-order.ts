@@ -14,22 +14,20 @@ export const EVERY_KEY = -1
  */
 export const IN_ORDER = -2
 
-/** How a request is ordered among requests for other keys. The values are bit flags. */
-export const Ordering = Object.freeze({
-  byKey: 0,
-  /** The request begins when all earlier ones have ended. */
-  afterEarlier: 1,
-  /** Later requests begin when this one has ended. */
-  beforeLater: 2,
-  full: 3,
-})
-export type Ordering = (typeof Ordering)[keyof typeof Ordering]
+/** Used in place of a key's hash, for GETs that may overlap: see `ordered-reads.ts`. */
+export const READS = -3
+
+/** Used in place of a key's hash, for SETs that may overlap: see `WriteCoordinator.keepsOrder`. */
+export const LOGGED = -4
+
+/** Used in place of a key's hash, for the requests of a batch on any keys. It runs alone. */
+export const BATCHED = -5
 
 /**
  * The unanswered requests of one connection, in order. Their answers may become ready in any order,
- * and are sent in request order. Two requests for the same key are never in progress together,
- * unless they are batched in one chain (`change-chains.ts`). So a pipelining client reads its own
- * writes. Pure.
+ * and are sent in request order. A request has the hash of its key, or one of the negative values
+ * above. Requests with the same key overlap only within a batch (`pipeline-batches.ts`). Those with
+ * a negative value overlap with no other kind. Pure.
  */
 export class ReplyOrder {
   /** The number of the oldest unanswered request. The next request gets the number `tail`. */
@@ -45,71 +43,42 @@ export class ReplyOrder {
   private readonly hashes = new Float64Array(IN_FLIGHT_MAX)
   private readonly sizes = new Float64Array(IN_FLIGHT_MAX)
   private readonly answers: (Buffer | undefined)[] = new Array(IN_FLIGHT_MAX).fill(undefined)
-  /**
-   * The number of the newest single-key request with `Ordering.beforeLater`. An earlier one that is
-   * still in progress belongs to the same chain, and so ends first.
-   */
-  private barrier = -1
+  /** The hash of the request that has begun last. */
+  newestHash = EVERY_KEY
 
-  /** @param isFullyOrdered Whether all requests have `Ordering.full`, whatever they ask for. */
-  constructor(private readonly isFullyOrdered = false) {}
+  get isFull(): boolean {
+    return this.tail - this.head >= IN_FLIGHT_MAX
+  }
 
   /** Returns an index below `IN_FLIGHT_MAX` that belongs to this request until it is removed. */
   slotOf(number: number): number {
     return (number - this.origin) & MASK
   }
 
-  /**
-   * Whether a request may begin now.
-   * @param hash The hash of its key, or EVERY_KEY or IN_ORDER.
-   */
-  admits(hash: number, ordering: Ordering = Ordering.byKey): boolean {
+  /** Whether a request with this hash may begin now, outside an open batch. */
+  admits(hash: number): boolean {
     const { head, tail, hashes, answers } = this
     if (head === tail) return true
-    if (tail - head >= IN_FLIGHT_MAX || hash === EVERY_KEY) return false
-    if (hash !== IN_ORDER && (this.waitsForAll(ordering) || this.hasBarrier)) return false
+    if (this.isFull || hash === EVERY_KEY || hash === BATCHED) return false
+    if (hash < 0 && hash === this.newestHash) return true
     for (let i = head; i < tail; i += 1) {
       const other = hashes[this.slotOf(i)]!
-      // EVERY_KEY and IN_ORDER are negative, hashes are not.
-      const mustWait = hash === IN_ORDER ? other !== hash : other === hash || other < 0
+      const mustWait = hash < 0 ? other !== hash : other === hash || other < 0
       if (mustWait && answers[this.slotOf(i)] === undefined) return false
     }
     return true
   }
 
-  /** Like `admits`, for a request that would join the chain of its key, and so follow it. */
-  admitsToChain(hash: number, ordering: Ordering): boolean {
-    const { head, tail, hashes, answers } = this
-    if (tail - head >= IN_FLIGHT_MAX) return false
-    if (!this.waitsForAll(ordering)) {
-      return !this.hasBarrier || hashes[this.slotOf(this.barrier)] === hash
-    }
-    for (let i = head; i < tail; i += 1) {
-      if (hashes[this.slotOf(i)] !== hash && answers[this.slotOf(i)] === undefined) return false
-    }
-    return true
+  /** Makes all later requests wait for the newest one. */
+  isolateNewest(): void {
+    this.newestHash = EVERY_KEY
+    this.hashes[this.slotOf(this.tail - 1)] = EVERY_KEY
   }
 
-  private waitsForAll(ordering: Ordering): boolean {
-    return this.isFullyOrdered || (ordering & Ordering.afterEarlier) !== 0
-  }
-
-  private get hasBarrier(): boolean {
-    return this.barrier >= this.head && this.answers[this.slotOf(this.barrier)] === undefined
-  }
-
-  /** Returns the number of the newest single-key request still in the queue, or else -1. */
-  lastWithKey(): number {
-    for (let i = this.tail - 1; i >= this.head; i -= 1) {
-      if (this.hashes[this.slotOf(i)]! >= 0) return i
-    }
-    return -1
-  }
-
-  /** Adds a request that `admits` has allowed. Returns its number. */
-  begin(hash: number, bytes: number, ordering: Ordering = Ordering.byKey): number {
+  /** Adds a request that may begin. Returns its number. */
+  begin(hash: number, bytes: number): number {
     const number = this.tail
-    if ((ordering & Ordering.beforeLater) !== 0 && hash >= 0) this.barrier = number
+    this.newestHash = hash
     if (this.head === number) this.origin = number
     this.tail = number + 1
     this.hashes[this.slotOf(number)] = hash

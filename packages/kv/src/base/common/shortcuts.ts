@@ -34,10 +34,9 @@ export const SHORTCUTS = [
   'collections.sole-writes',
 
   // Redis clients
-  'redis.change-chains',
+  'redis.batches',
   'redis.known-replies',
   'redis.lent-values',
-  'redis.plain-mset',
   'redis.plain-requests',
 
   // CQL tables

@@ -38,6 +38,16 @@ export interface Requester {
    */
   readonly onNewestStamp?: (stamp: Buffer | undefined) => void
   /**
+   * Called just before the result of a read, unless a Paxos round has found it.
+   * @param stamps Has the stamp of the key's cell at `at`, during this call. Undefined without a cell.
+   * @param isInOrder See `read-order.ts`. Only meaningful with a `partner`.
+   */
+  onVoted?:
+    | ((token: CallToken, stamps: Buffer | undefined, at: Offset, isInOrder: boolean) => void)
+    | undefined
+  /** The seat of the replica that reads ask first: see `read-order.ts`. A read replaces -1. */
+  partner?: number
+  /**
    * If set, a write that still lacks answers at its deadline goes on waiting for them. The callback
    * gets the timeout error at the deadline. `onWritten` or `onFailed` follows later.
    */
@@ -239,6 +249,11 @@ export class ReadOperation extends Operation {
   hasAwaitedHints = false
   /** See `Requester.onNewestStamp`. */
   isStampOnly = false
+  /** For `ReadOrder`: the sequence and the voters with which the read is in order. */
+  orderedSequence = -1
+  orderedVoters = 0
+  /** For `ReadOrder`: how many cells the partition had got here when the read began. */
+  arrivals = 0
 
   copyKey(): Buffer {
     return Buffer.from(this.key.subarray(0, this.keyBytes))

@@ -47,6 +47,7 @@ export type SerialWrites = Pick<
   | 'runUnlessIdle'
   | 'read'
   | 'reach'
+  | 'settle'
   | 'lookUpCell'
   | 'isReachable'
   | 'isPurged'

@@ -1,5 +1,6 @@
 import {
   CassioError,
+  CELL_STAMP_AT,
   CellFlag,
   type ConsistencyCode,
   ConsistencyLevel,
@@ -33,9 +34,9 @@ import { type Coordination, replicaCause, shortfall } from './coordination'
 import { BACKGROUND, type ReadOperation, type Requester, ticketOf } from './operation'
 import { readAsSerial } from './plain-operations'
 import { isIn, ReadStep } from './read-core'
+import { ReadOrder } from './read-order'
 import { findRead, ReadRepairs, type RepairedReads } from './read-repairs'
 import {
-  chooseRemote,
   hedgeDelay,
   hedgeRemote,
   holdsReplica,
@@ -63,17 +64,20 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     onRead: (token, cell, at) => {
       const { reader, readerDeadlineMs: untilMs, readerLevel: level, readerPassesLocks } = this
       const { nowMs } = this.shared.ports.time
+      if (!hasLock(cell, at)) reader.onVoted?.(token, cell, at + CELL_STAMP_AT, true)
       this.deliver(reader, token, cell, at, untilMs, nowMs, level, readerPassesLocks)
     },
     onReadFailed: () => {},
   }
 
   readonly repairs: ReadRepairs
+  private readonly order: ReadOrder
   private readonly readsAtHand: boolean
   private readonly asksForVotes: boolean
 
   constructor(private readonly shared: Coordination) {
     this.repairs = new ReadRepairs(shared, this)
+    this.order = new ReadOrder(shared)
     this.readsAtHand = usesShortcut(shared.ports, 'coordinator.read-at-hand')
     this.asksForVotes = usesShortcut(shared.ports, 'coordinator.votes')
   }
@@ -133,7 +137,10 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     if (isBackground) shared.background += 1
     const isStampOnly = isBackground && requester.onNewestStamp !== undefined
     read.isStampOnly = isStampOnly
+    read.orderedSequence = -1
+    const { serial } = read
     if (!this.start(read) || isStampOnly) return
+    if (requester.partner !== undefined && read.serial === serial) this.order.onAsked(read)
     shared.counters.reads += 1
     if (isWeakRead) this.maybeRepairInBackground(deadlineMs, key, from, to, partition, hash)
   }
@@ -311,7 +318,7 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
   /** Asks one more of the `wanted` replicas (as bits). @returns false if no live one is left. */
   private askRemote(read: ReadOperation, wanted: number): boolean {
     const { core, view } = read
-    const replica = chooseRemote(read, wanted)
+    const replica = this.order.choose(read, wanted)
     if (replica < 0) return false
     const needsValue =
       !read.isStampOnly && !holdsReplica(read) && core.pending === 0 && core.voted === 0
@@ -440,6 +447,10 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     const { core, requester, token, deadlineMs, level, row, startedMs, distanceMs } = read
     const cell = core.winningCell
     const at = cell === undefined ? 0 : core.winningCellAt
+    if (requester.onVoted !== undefined && !hasLock(cell, at)) {
+      const isInOrder = requester.partner !== undefined && this.order.onEnded(read)
+      requester.onVoted(token, core.winningStamps, core.winningStampAt, isInOrder)
+    }
     this.shared.judge(read, Outcome.ok)
     this.end(read)
     const passesLocks = mayPassLocks(row, level)
@@ -537,4 +548,8 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     const { shared } = this
     if (shared.background > 0 && read.requester.isBackground === true) shared.background -= 1
   }
+}
+
+function hasLock(cell: Buffer | undefined, at: number): boolean {
+  return cell !== undefined && isSerial(cell, at) && isLocked(cell, at)
 }

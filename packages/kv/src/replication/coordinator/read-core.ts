@@ -263,6 +263,15 @@ export class ReadCore {
     return stamp
   }
 
+  /** The buffer that has the winner's stamp at `winningStampAt`; undefined without a winner. */
+  get winningStamps(): Buffer | undefined {
+    return this.winner < 0 ? undefined : this.ballot
+  }
+
+  get winningStampAt(): number {
+    return this.winner * VOTE_BYTES
+  }
+
   get winningCellAt(): number {
     return this.cellsAt[this.winner]!
   }

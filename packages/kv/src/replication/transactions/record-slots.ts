@@ -49,6 +49,7 @@ export interface RecordSlotsParts {
 interface Waiter {
   timer: Timer | undefined
   readonly resolve: (slot: RecordSlot) => void
+  readonly reject: (error: CassioError) => void
 }
 
 /**
@@ -70,7 +71,7 @@ export class RecordSlots {
     const at = this.free.findIndex(({ key }) => this.parts.serial.isReachable(key))
     if (at >= 0) return Promise.resolve(markLent(this.free.splice(at, 1)[0]!))
     return new Promise((resolve, reject) => {
-      const waiter: Waiter = { timer: undefined, resolve }
+      const waiter: Waiter = { timer: undefined, resolve, reject }
       this.waiting.push(waiter)
       const poll = () => {
         const isPurged = !this.parts.serial.hasKeyspace(this.parts.keyspaceId)
@@ -159,7 +160,13 @@ export class RecordSlots {
     const opened = slot
     this.finish(opened).then(
       () => this.offer(opened),
-      () => this.closed.push(opened),
+      ({ code, message }: CassioError) => {
+        this.closed.push(opened)
+        // Waiting would not help, and the caller may have another way to delete keys.
+        const waiter = code === 'CASSIO_DISK_FULL' ? this.waiting.shift() : undefined
+        waiter?.timer?.cancel()
+        waiter?.reject(new CassioError(code, message, { applied: 'none' }))
+      },
     )
   }
 

@@ -5,8 +5,6 @@ export interface BatchMember {
   readonly keys: ReadonlyMap<string, Buffer>
   /** An ordering key: transactions with the same `line` take effect in the order of `add`. */
   readonly line?: object | undefined
-  /** If set, the transaction shares no batch: see `TransactionOptions`. */
-  readonly whileLocked?: unknown
   readonly isOver: boolean
 }
 
@@ -22,8 +20,6 @@ export interface Batch<Job extends BatchMember> {
 
 /** At most this many transactions are committed together. */
 export const JOBS_MAX = 64
-/** All transactions with `whileLocked` use this name, since each may wait for another's keys. */
-const WORKS_WHILE_LOCKED: BatchName = {}
 
 /**
  * Decides which transactions of this node share a batch, and which batches run concurrently.
@@ -62,8 +58,6 @@ export class TransactionBatches<Job extends BatchMember> {
         if (mustWait) break
         const other = byName.get(name)
         if (other === undefined || sharing.includes(other)) continue
-        mustWait = (job.whileLocked ?? other.jobs[0]!.whileLocked) !== undefined
-        if (mustWait) break
         sharing.push(other)
         count += other.jobs.length
         if (count > this.jobsMax) break
@@ -127,9 +121,8 @@ export class TransactionBatches<Job extends BatchMember> {
   }
 }
 
-function namesOf({ keys, line, whileLocked }: BatchMember): readonly BatchName[] {
+function namesOf({ keys, line }: BatchMember): readonly BatchName[] {
   const names: BatchName[] = Array.from(keys.keys())
   if (line !== undefined) names.push(line)
-  if (whileLocked !== undefined) names.push(WORKS_WHILE_LOCKED)
   return names
 }

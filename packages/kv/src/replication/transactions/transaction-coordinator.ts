@@ -138,7 +138,7 @@ export class TransactionCoordinator {
       line,
       supplyFor,
       locksFirst,
-      whileLocked,
+      onUnknown,
       extraKeys,
       undeclared,
     }: TransactionOptions<Result> = {},
@@ -169,11 +169,13 @@ export class TransactionCoordinator {
         line,
         supplyFor,
         locksFirst,
-        whileLocked,
         extraKeys,
         undeclared,
         resolve: end(resolve as (result: unknown) => void),
-        reject: end<Error>(reject),
+        reject: end<Error>((error) => {
+          if ((error as CassioError).applied === 'unknown') onUnknown?.()
+          reject(error)
+        }),
       }
       if (this.closed) {
         job.reject(closed(job))
@@ -321,8 +323,7 @@ export class TransactionCoordinator {
 
   /** @returns whether the whole batch is done; false after a conflict with another write. */
   private async attempt(batch: Batch<Job>, attempts: number): Promise<boolean> {
-    const worksWhileLocked = batch.jobs[0]?.whileLocked !== undefined
-    const isLocalRead = attempts === 0 && this.readsAtHand && !worksWhileLocked
+    const isLocalRead = attempts === 0 && this.readsAtHand
     const { headers, keyspaces } = this.serial
     for (const { keys } of headers.inFlight > 0 ? batch.jobs : []) {
       for (const name of keys.keys()) {
@@ -336,7 +337,6 @@ export class TransactionCoordinator {
     const locksFirst =
       attempts >= this.optimisticAttempts ||
       elements.isOvertaken ||
-      worksWhileLocked ||
       batch.jobs.some((job) => job.locksFirst)
     const mayBeAlone = this.usesSoleCommit && !locksFirst
     const alone = mayBeAlone ? await this.attemptAlone(batch, elements) : undefined
@@ -363,8 +363,6 @@ export class TransactionCoordinator {
     if (!areCurrent(jobs, outcomes) && !(await this.checkUndeclared(jobs, outcomes, held))) {
       return false
     }
-    if (worksWhileLocked && !(await this.workWhileLocked(jobs[0]!, outcomes[0]!, held!)))
-      return false
     // The cluster map may have changed since the programs checked their keyspaces. A client's
     // datacenter may also have begun to acknowledge writes without the home.
     const fitsMap = (): boolean => this.serial.keyspaces === keyspaces && areCurrent(jobs, outcomes)
@@ -404,26 +402,6 @@ export class TransactionCoordinator {
     const stallMs = STALL_MS + ATTEMPT_TRIPS * this.serial.longestTripMs
     const fromMs = ranMs + Math.max(stallMs, shortestTimerMs / 2)
     return () => time.refresh() > fromMs
-  }
-
-  /**
-   * Runs `whileLocked`. If that fails, the transaction is rejected.
-   * @returns false if the attempt has been given up.
-   */
-  private async workWhileLocked(
-    job: Job,
-    outcome: ProgramOutcome,
-    held: HeldKeys,
-  ): Promise<boolean> {
-    if (outcome.error !== undefined) return true
-    const renew = (): boolean => !job.isOver && held.renewal.onStep(true)
-    // If the program has found more keys, the next attempt locks them too.
-    if (job.keys.size === held.keys.size) {
-      await job.whileLocked!(outcome.result, held.keys, renew).catch(job.reject)
-      if (!job.isOver) return true
-    }
-    await this.commits.giveUp(held)
-    return false
   }
 
   /**

@@ -42,19 +42,8 @@ export interface TransactionOptions<Result> {
   readonly supplyFor?: ((error: Error) => (() => Promise<void>) | undefined) | undefined
   /** Conflicts are likely, so even the first attempt locks the keys before it reads them. */
   readonly locksFirst?: boolean
-  /**
-   * Work on other keys that belongs between the transaction's last check and its commit. It begins
-   * when the body has succeeded and all its keys are locked. It runs again if the commit is lost.
-   * A node runs one such transaction at a time, in a batch of its own. Give no `elsewhere`.
-   * @param renew Call it after each step, to keep the locks. False if the transaction has ended.
-   */
-  readonly whileLocked?:
-    | ((
-        result: unknown,
-        locked: ReadonlyMap<string, Buffer>,
-        renew: () => boolean,
-      ) => Promise<void>)
-    | undefined
+  /** Called if the transaction ends as unknown, before the next one of its `line` can run. */
+  readonly onUnknown?: (() => void) | undefined
   /** Raises the limit on keys by this number. Another node would not, so give no `elsewhere`. */
   readonly extraKeys?: number | undefined
   /** Set if the client's datacenter may have writes that the keys' home has not seen. */
@@ -76,7 +65,6 @@ export interface Job {
   readonly line: object | undefined
   readonly supplyFor: TransactionOptions<unknown>['supplyFor']
   readonly locksFirst?: boolean | undefined
-  readonly whileLocked?: TransactionOptions<unknown>['whileLocked']
   readonly extraKeys?: number | undefined
   readonly undeclared?: UndeclaredKeys | undefined
   resolve(result: unknown): void

@@ -243,10 +243,6 @@ export class TransactionView {
     invariant(this.writtenBytes === 0, 'a view that was reset has no writes')
   }
 
-  get keys(): readonly Buffer[] {
-    return Array.from(this.seen.values(), ({ key }) => key)
-  }
-
   get written(): readonly SeenKey[] {
     return [...this.seen.values()].filter(isWritten)
   }

@@ -15,6 +15,12 @@ const SILENT_TICKS = 3
 
 export interface WaitingClient {
   readonly hasGivenUp: boolean
+  /** Keeps the client's transactions with a `line` behind its changes of unknown outcome. */
+  readonly doubts?: {
+    readonly hasAny: boolean
+    add(keys: Iterable<Buffer>): void
+    settle(nextKey: Buffer | undefined): Promise<void>
+  }
 }
 
 /**

@@ -32,6 +32,10 @@ export class RequestBudget {
     private readonly isFullFor?: (bytes: number, takenBytes: number) => boolean,
   ) {}
 
+  get hasWaiters(): boolean {
+    return this.waiting.length > 0
+  }
+
   /**
    * Reserves bytes for a request, if it fits or is the only one. `give` returns them afterwards.
    * @returns false if the request must wait. `waiter.goOn` is called when it may try again.

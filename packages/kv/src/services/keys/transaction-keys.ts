@@ -75,11 +75,6 @@ export class TransactionKeys implements AtomicKeys {
     return this.changed.values()
   }
 
-  /** All keys that the transaction's batch has locked or read. */
-  get loadedKeys(): readonly Buffer[] {
-    return this.view.keys
-  }
-
   hasChanged(key: Buffer): boolean {
     return this.changed.has(nameOf(key))
   }

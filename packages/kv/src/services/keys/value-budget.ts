@@ -25,7 +25,8 @@ export class ValueBudget implements OutputHolder {
   readonly connection = { bufferedBytes: 0, sentBytes: 0 }
   private readonly share: OutputShare
   private readonly waiting = new Set<() => void>()
-  private usualBytes = 0
+  /** The expected size of the next value. */
+  usualBytes = 0
   private heldBytes = 0
 
   constructor(
@@ -42,12 +43,17 @@ export class ValueBudget implements OutputHolder {
     return this.waiting.size > 0
   }
 
+  /** Whether the latest values were too small to need a reservation. */
+  get areSmall(): boolean {
+    return this.usualBytes <= SMALL_BYTES
+  }
+
   /**
    * Runs `read`, as soon as there is memory for the value that it may find.
    * @throws CassioError CASSIO_TIMEOUT if there is none before `untilMs`; the errors of `read`.
    */
   hold<Found>(read: () => Promise<Found>, untilMs?: number): Promise<Found> {
-    if (this.usualBytes <= SMALL_BYTES) return read()
+    if (this.areSmall) return read()
     const bytes = this.usualBytes
     if (this.waiting.size === 0 && this.admitsNext()) return this.run(read, bytes)
     return new Promise((resolve, reject) => {

@@ -177,7 +177,7 @@ describe('resp keyspace', () => {
         expect(answer).toMatch(/^CLUSTERDOWN CASSIO_UNAVAILABLE 1 of 3 replicas are live, 2 are /)
       }
       const many = errorText(await cluster.run(client.ask('MSET', 'k', 1, 'l', 2)))
-      expect(many).toMatch(/; 0 of 2 keys are set$/)
+      expect(many).not.toMatch(/may have been applied|keys are set/)
       expect(await cluster.run(client.ask('CASSIO.CONSISTENCY', 'ONE'))).toBe('OK')
       expect(await cluster.run(client.ask('GET', 'k'))).toBe('v')
     })

@@ -9,9 +9,10 @@ import {
 import { HEADER_KIND, invariant, KeyMap, ownRefusal } from '@cassiopeia/protocol'
 import type { CommandSpec, MultiKeyOperation } from '../../command'
 import { forEach, ReplySizeLimit } from '../../key-batch'
-import { keysOf } from '../../multi-key-command'
+import { keysOf, transactOn } from '../../multi-key-command'
 import type { Reply } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
+import { Snapshot } from '../../snapshot'
 
 /** Limits the keys of one read command. Transactions have a lower limit: they reread keys. */
 const KEYS_MAX = 100_000
@@ -73,8 +74,8 @@ class ReadKeys implements AtomicKeys {
 }
 
 /**
- * Defines a command that reads several keys and changes none. It reads each key separately, at the
- * connection's consistency level. In transactions and scripts it sees all keys at the same moment.
+ * Defines a command that reads several keys and changes none. It sees all keys at the same moment,
+ * unless the connection's consistency level is below a majority.
  */
 export function readingCommand(
   spec: Omit<CommandSpec, 'run' | 'multiKey'> & Required<Pick<CommandSpec, 'multiKey'>>,
@@ -106,6 +107,7 @@ async function readWithin(
 ): Promise<Reply> {
   const { keyService } = session.gateway
   const keys = new ReadKeys()
+  const snapshot = new Snapshot(session)
   for (const key of known) keys.find(key)
   const run = (elements: ElementSession): Reply => {
     keys.elements = elements
@@ -126,16 +128,39 @@ async function readWithin(
       throw ownRefusal(`the command would read more than ${KEYS_MAX} keys, which is the limit`)
     }
     await forEach(session, wanted, async (key) => {
-      const found = await keyService.read(key, session.level)
+      const found = await snapshot.read(key, (at) => at && { ...at, bytes: Buffer.from(at.bytes) })
+      keyService.values.observe(found?.bytes.length ?? 0)
       budget.take(found?.bytes.length ?? 0)
       keys.load(key, found)
     })
     const { level } = session
     const reply = await keyService.readElements(level, undefined, run)
-    // A large collection kept changing. Retry as a transaction, which holds off the writers.
-    if (reply === OUTDATED) {
-      return keyService.namingHome(known, level, keyService.transact(operation, known, { level }))
-    }
-    if (keys.missing.size === 0) return reply
+    if (reply !== OUTDATED && keys.missing.size > 0) continue
+    if (reply !== OUTDATED && (await snapshot.isConsistent())) return reply
+    // A key has changed meanwhile. A transaction holds off the writers if it must.
+    return keyService.namingHome(known, level, transactOn(session, operation, known))
   }
+}
+
+/**
+ * Like `readAndRun`, for a command that needs only a result for each key, and no whole values.
+ * @param use Gets the value's bytes as they are in memory, and must copy what it returns.
+ */
+export function readEach<Result extends Reply>(
+  session: RespSession,
+  keys: readonly Buffer[],
+  use: (borrowed: FoundValue | undefined) => Result,
+): Promise<Result[]> {
+  return ReplySizeLimit.around(session, async (budget) => {
+    const snapshot = new Snapshot(session)
+    const results = await forEach(session, keys, async (key) => {
+      const result = await snapshot.read(key, use)
+      const bytes = Buffer.isBuffer(result) ? result.length : 0
+      session.gateway.keyService.values.observe(bytes)
+      budget.take(bytes)
+      return result
+    })
+    if (await snapshot.isConsistent()) return results
+    return transactOn(session, (at) => keys.map((key) => use(at.find(key))), keys)
+  })
 }

@@ -1,11 +1,13 @@
 import type { KeyOperation } from '@cassiopeia/kv'
-import { KeyMap } from '@cassiopeia/protocol'
+import { CassioError, KeyMap } from '@cassiopeia/protocol'
 import { KEY, many } from '../../arguments/command-arguments'
 import type { CommandSpec } from '../../command'
 import { forEach, partlyDone } from '../../key-batch'
 import { keyCommand, runOnKey, typeOf } from '../../key-command'
+import { writeAtomically } from '../../multi-key-command'
 import { Encoded, type Reply, Status } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
+import { readEach } from '../common/reading-command'
 
 const MANY_KEYS = { first: 1, last: -1, step: 1 }
 const ENCODED_ONE = Buffer.from(':1\r\n')
@@ -24,6 +26,7 @@ export const KEY_COMMANDS: readonly CommandSpec[] = [
     summary: 'Returns how many of the keys exist. A key that is given twice counts twice.',
     plan: existsPlan,
     multiKey: countAtomically(existsPlan()),
+    joinsBatches: true,
     run: countMany,
   },
   {
@@ -37,6 +40,7 @@ export const KEY_COMMANDS: readonly CommandSpec[] = [
     summary: 'The same as EXISTS, because unused keys are never evicted.',
     plan: existsPlan,
     multiKey: countAtomically(existsPlan()),
+    joinsBatches: true,
     run: countMany,
   },
   keyCommand({
@@ -63,7 +67,11 @@ function deleteCommand(name: string, flags: string[], since: string, summary: st
     summary,
     plan: deletePlan,
     multiKey: countAtomically(deletePlan()),
-    run: (session, args) => deleteMany(session, command, args),
+    joinsBatches: true,
+    run: (session, args) =>
+      session.strength === 'less' || args.length === 1
+        ? deleteEach(session, command, args)
+        : writeAtomically(session, command, args).catch(withAdvice),
   }
   return command
 }
@@ -81,7 +89,14 @@ function countAtomically(operation: KeyOperation<number>): NonNullable<CommandSp
     args.reduce((sum, key) => sum + keys.update(key, operation), 0)
 }
 
-async function deleteMany(session: RespSession, spec: CommandSpec, args: Buffer[]): Promise<Reply> {
+/** Says what to do if a transaction cannot take the keys: it holds their values, and writes locks. */
+function withAdvice(error: CassioError): never {
+  const { code, message, applied } = error
+  if (code !== 'CASSIO_DISK_FULL' && code !== 'CASSIO_VALUE_TOO_LARGE') throw error
+  throw new CassioError(code, `${message}; delete one key with each command`, { applied })
+}
+
+async function deleteEach(session: RespSession, spec: CommandSpec, args: Buffer[]): Promise<Reply> {
   const keys = [...new KeyMap(args.map((key) => [key.toString('latin1'), key])).values()]
   let deleted = 0
   try {
@@ -127,7 +142,9 @@ async function deleteAtomically(session: RespSession, spec: CommandSpec, key: Bu
 }
 
 async function countMany(session: RespSession, keys: Buffer[]): Promise<Reply> {
-  return count(await forEach(session, keys, (key) => exists(session, key)))
+  return (await readEach(session, keys, (found) => Number(found !== undefined))).reduce(
+    (a, b) => a + b,
+  )
 }
 
 async function exists(session: RespSession, key: Buffer): Promise<boolean> {

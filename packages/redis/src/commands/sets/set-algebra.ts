@@ -47,8 +47,8 @@ function parseSources([countText, ...rest]: readonly Buffer[]) {
 }
 
 /**
- * Defines a pair of commands, such as SUNION and SUNIONSTORE. The first reads each set separately
- * and returns the result. The second stores the result atomically.
+ * Defines a pair of commands, such as SUNION and SUNIONSTORE. The first returns the result, and
+ * the second stores it.
  */
 function combining(name: Combination, summary: string): readonly CommandSpec[] {
   return [

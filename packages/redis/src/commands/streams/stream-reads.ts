@@ -11,7 +11,13 @@ import {
   smallStream as stream,
   streamIn,
 } from '@cassiopeia/collections'
-import { despiteQuota, type FoundValue, type KeyOperation, NotForwarded } from '@cassiopeia/kv'
+import {
+  type AtomicKeys,
+  despiteQuota,
+  type FoundValue,
+  type KeyOperation,
+  NotForwarded,
+} from '@cassiopeia/kv'
 import {
   type ConsistencyCode,
   HEADER_KIND,
@@ -31,7 +37,7 @@ import {
 } from '../../arguments/stream-arguments'
 import type { CommandSpec, MultiKeyOperation } from '../../command'
 import { changeKey, type Forwarder, forwarderFor } from '../../forwarding'
-import { forEach, ReplySizeLimit } from '../../key-batch'
+import { forEach } from '../../key-batch'
 import { typeOf } from '../../key-command'
 import { isLong } from '../../protocol/long-reply'
 import {
@@ -46,6 +52,7 @@ import type { PlanContext } from '../../resp-gateway'
 import type { RespSession } from '../../resp-session'
 import type { Demand, KeyWaiter } from '../../watching/key-waiters'
 import { seemsToHold, waitUntil } from '../blocking/wait-until'
+import { readAndRun } from '../common/reading-command'
 import { changingStream, recordingTime, streamOf } from './stream-operations'
 
 const BLOCK = optional(argument('milliseconds', 'integer', 'BLOCK'))
@@ -87,56 +94,40 @@ const XREAD: CommandSpec = {
     'Returns the entries after the given ids, from several streams. With BLOCK it waits for new ones.',
   multiKey: ({ version }, args) => {
     const { count, keys, ids } = parseRequest(args, false)
-    return (at) => {
-      const found = keys.flatMap((key, i) => {
-        const value = streamOf(at.find(key))
-        return entriesAfter(key, value, idOf(ids[i]!, value), count)
-      })
-      return answer(found, version) ?? NO_ARRAY
-    }
+    return (at) => readAfter(at, keys, idsIn(at, keys, ids), count, version) ?? NO_ARRAY
   },
-  run: async (session, args) => {
+  run: (session, args) => {
     const { count, blockMs, keys, ids } = parseRequest(args, false)
-    const { keyService } = session.gateway
-    const from = await forEach(session, [...ids.entries()], async ([i, text]) => {
-      if (!is(text, '$')) return idOf(text, undefined)
-      return keyService.readInPlace(keys[i]!, session.level, (borrowed) =>
-        idOf(text, streamOf(borrowed)),
-      )
-    })
-    const firstOrder = orderOfFirstReads(ids)
-    const find = async (
-      attempt: number,
-      level: ConsistencyCode,
-      size?: ReplySizeLimit,
-    ): Promise<Reply> => {
-      const countMax = attempt === 0 ? count : (count ?? COUNT_AFTER_WAITING)
-      const found: Found[] = []
-      for (const i of attempt === 0 ? firstOrder : keys.keys()) {
-        if (attempt === 0 && found.length > 0 && is(ids[i]!, '$')) break
-        const key = keys[i]!
-        const has = (borrowed: FoundValue | undefined) =>
-          isStream(borrowed) && hasAfter(streamOf(borrowed), from[i]!)
-        if (attempt > 0 && !(await seemsToHold(session, key, level, has))) continue
-        const read = (borrowed: FoundValue | undefined) => {
-          const [, entries] = entriesAfter(key, streamOf(borrowed), from[i]!, countMax)[0] ?? []
-          // A large stream's elements outlive this call, so a long reply can be encoded later.
-          const isLater = size === undefined && borrowed?.kind === HEADER_KIND && isLong(entries)
-          return entries === undefined || isLater
-            ? entries
-            : new Encoded(session.writer.encode(entries))
-        }
-        const entries = await keyService.readInPlace(key, session.level, read)
-        if (entries instanceof Encoded) size?.take(entries.bytes.length)
-        if (entries !== undefined) found.push([key, entries])
+    /** The ids after which entries are wanted. The first attempt finds out what `$` stands for. */
+    let from: readonly StreamId[] = []
+    const find: Find = async (attempt, level) => {
+      const hasMore = (i: number) =>
+        seemsToHold(
+          session,
+          keys[i]!,
+          level,
+          (at) => isStream(at) && hasAfter(streamOf(at), from[i]!),
+        )
+      if (attempt > 0) {
+        const haveMore = await forEach(session, [...keys.keys()], hasMore)
+        if (!haveMore.includes(true)) return undefined
       }
-      return answer(found, session.version)
+      const countMax = attempt === 0 ? count : (count ?? COUNT_AFTER_WAITING)
+      const read = (at: FoundKeys): Reply => {
+        if (attempt === 0) from = idsIn(at, keys, ids)
+        // As in Redis, a blocked client goes on waiting if a key gets a value of another type.
+        const streams = { find: (key: Buffer) => [at.find(key)].find(isStream) }
+        return readAfter(streams, keys, from, countMax, session.version)
+      }
+      if (keys.length > 1) return readAndRun(session, read, keys)
+      return session.gateway.keyService.readInPlace(keys[0]!, session.level, (borrowed) => {
+        const reply = read({ find: () => borrowed })
+        // A large stream's elements outlive this call, so a long reply can be encoded later.
+        const isLater = borrowed?.kind === HEADER_KIND && isLong(reply)
+        return reply === undefined || isLater ? reply : new Encoded(session.writer.encode(reply))
+      })
     }
-    return findOrBlock(session, keys, blockMs, (attempt, level) =>
-      keys.length > 1
-        ? ReplySizeLimit.around(session, (size) => find(attempt, level, size))
-        : find(attempt, level),
-    )
+    return findOrBlock(session, keys, blockMs, find)
   },
 }
 
@@ -187,20 +178,22 @@ export const STREAM_READ_COMMANDS: readonly CommandSpec[] = [XREAD, XREADGROUP]
 /** The entries that were found in one stream. */
 type Found = readonly [Buffer, Reply]
 
-/**
- * Returns the order in which XREAD first reads its streams: those with the id `$` come last.
- *
- * `$` stands for a stream's last id. All `$` must refer to one moment, but XREAD looks up each last
- * id separately. So after the lookups, the first attempt to find entries reads the `$` streams
- * again:
- * - If it finds nothing new, all the ids were current at a moment between the two reads.
- * - If it finds a new entry, XREAD counts as begun just before that entry was added, and returns
- *   the entry. XREAD must then skip the remaining `$` streams: the lookup of their last ids may
- *   have counted a later entry as old.
- */
-function orderOfFirstReads(ids: readonly Buffer[]): readonly number[] {
-  const all = [...ids.keys()]
-  return [...all.filter((i) => !is(ids[i]!, '$')), ...all.filter((i) => is(ids[i]!, '$'))]
+type FoundKeys = Pick<AtomicKeys, 'find'>
+
+function idsIn(at: FoundKeys, keys: readonly Buffer[], ids: readonly Buffer[]): StreamId[] {
+  return keys.map((key, i) => idOf(ids[i]!, streamOf(at.find(key))))
+}
+
+/** Returns the answer to XREAD; undefined if no stream has entries after its id. */
+function readAfter(
+  at: FoundKeys,
+  keys: readonly Buffer[],
+  from: readonly StreamId[],
+  count: number | undefined,
+  version: RespVersion,
+): Reply {
+  const found = keys.flatMap((key, i) => entriesAfter(key, streamOf(at.find(key)), from[i]!, count))
+  return answer(found, version)
 }
 
 /** Consumers of one group compete if they wait for new entries of the same streams. */

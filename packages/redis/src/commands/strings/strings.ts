@@ -13,7 +13,7 @@ import {
 import { parsePositiveExpiryMs } from '../../arguments/expiry-time'
 import { givenExpiryMs, parseSetOptions, type SetOptions } from '../../arguments/set-options'
 import type { CommandSpec } from '../../command'
-import { forEach, partlyDone, ReplySizeLimit } from '../../key-batch'
+import { forEach, partlyDone } from '../../key-batch'
 import {
   type KeyCommandSpec,
   keyCommand,
@@ -22,9 +22,10 @@ import {
   timedAtRun,
   typeOf,
 } from '../../key-command'
-import { multiKeyCommand } from '../../multi-key-command'
+import { multiKeyCommand, writeAtomically } from '../../multi-key-command'
 import { OK, type Reply } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
+import { readEach } from '../common/reading-command'
 
 const TIMES = [
   argument('seconds', 'integer', 'EX'),
@@ -32,8 +33,33 @@ const TIMES = [
   argument('unix-time-seconds', 'unix-time', 'EXAT'),
   argument('unix-time-milliseconds', 'unix-time', 'PXAT'),
 ]
+
+const MSET: CommandSpec = {
+  name: 'mset',
+  arity: -3,
+  flags: ['write', 'denyoom'],
+  keys: { first: 1, last: -1, step: 2 },
+  group: 'string',
+  since: '1.0.1',
+  arguments: [many(block('key_value', KEY, VALUE))],
+  summary: 'Sets several keys.',
+  multiKey: (_session, args) => {
+    const pairs = pairsOf(args, 'mset')
+    return (keys) => {
+      for (const [key, value] of pairs)
+        keys.update(key, () => ({ next: textValue(value), reply: 1 }))
+      return OK
+    }
+  },
+  joinsBatches: true,
+  run: (session, args) =>
+    session.strength === 'less' || args.length === 2
+      ? setEach(session, args)
+      : writeAtomically(session, MSET, args),
+}
+
 /**
- * Most GETs, SETs, SETEXs and MSETs take the fast path, `KeyRequests`, and never get here. The
+ * Most GETs, SETs and SETEXs take the fast path, `KeyRequests`, and never get here. The
  * commands here handle the rest, such as conditional writes and requests that must be refused.
  */
 export const STRING_COMMANDS: readonly CommandSpec[] = [
@@ -160,37 +186,16 @@ export const STRING_COMMANDS: readonly CommandSpec[] = [
     group: 'string',
     since: '1.0.0',
     arguments: [many(KEY)],
-    summary: 'Returns the values of several keys, each read separately; nil for keys without text.',
+    summary: 'Returns the values of several keys; nil for keys without text.',
     multiKey: (_session, args) => (keys) => args.map((key) => textOrNone(keys.find(key))),
+    joinsBatches: true,
     run: (session, keys) =>
-      ReplySizeLimit.around(session, (budget) =>
-        forEach(session, keys, async (key) => {
-          const found = await session.gateway.keyService.read(key, session.level)
-          const text = textOrNone(found)
-          budget.take(text?.length ?? 0)
-          return text
-        }),
-      ),
+      readEach(session, keys, (borrowed) => {
+        const text = textOrNone(borrowed)
+        return text && Buffer.from(text)
+      }),
   },
-  {
-    name: 'mset',
-    arity: -3,
-    flags: ['write', 'denyoom'],
-    keys: { first: 1, last: -1, step: 2 },
-    group: 'string',
-    since: '1.0.1',
-    arguments: [many(block('key_value', KEY, VALUE))],
-    summary: 'Sets several keys, each separately.',
-    multiKey: (_session, args) => {
-      const pairs = pairsOf(args, 'mset')
-      return (keys) => {
-        for (const [key, value] of pairs)
-          keys.update(key, () => ({ next: textValue(value), reply: 1 }))
-        return OK
-      }
-    },
-    run: setMany,
-  },
+  MSET,
   multiKeyCommand({
     name: 'msetnx',
     arity: -3,
@@ -295,7 +300,8 @@ function set(
     : { reply }
 }
 
-async function setMany(session: RespSession, args: Buffer[]): Promise<Reply> {
+/** Sets the keys by plain writes, which need no majority. */
+async function setEach(session: RespSession, args: Buffer[]): Promise<Reply> {
   // If a key is given twice, only its last value is written, because the two writes would race.
   const values = new KeyMap(
     pairsOf(args, 'mset').map((pair) => [pair[0].toString('latin1'), pair] as const),
@@ -308,6 +314,7 @@ async function setMany(session: RespSession, args: Buffer[]): Promise<Reply> {
       written += 1
     })
   } catch (error) {
+    if (values.size === 1) throw error
     throw partlyDone(error as Error, written, values.size, 'set')
   }
   return OK

@@ -36,6 +36,15 @@ function drawCommand(random: KeyedRandom): Words {
     ['PERSIST', key],
     ['LLEN', key],
     ['PING'],
+    ...times(3, () => ['GET', key]),
+    ['GET', ''],
+    ['SET', key, value],
+    ['SET', key, 7, 'NX'],
+    ['MSET', key, 1, 'k0', 2],
+    ['MGET', key, 'k0'],
+    ['EXISTS', key, 'k1'],
+    ['DEL', key, 'k2'],
+    ['LRANGE', key, 0, -1],
     random.chance(0.3) ? ['DEL', key] : ['TYPE', key],
   ]
   return commands[random.below(commands.length)]!
@@ -45,24 +54,28 @@ const comparable = (answer: Answer) => (answer instanceof Error ? answer.message
 
 afterEach(() => jest.restoreAllMocks())
 
-describe('change chains', () => {
-  testSeeds('change chains: random pipelines: answers as if sent one by one', 2, async (seed) => {
-    const random = new KeyedRandom(seed, 'commands')
-    const commands = times(300, () => drawCommand(random))
-    const run = async (nodes: number, node: object) => {
-      let answers: Answer[] = []
-      await withCluster({ nodes, seed, node }, async (cluster) => {
-        answers = await cluster.run(pipeline(await RespClient.dial(cluster), commands))
+describe('pipeline batches', () => {
+  testSeeds(
+    'pipeline batches: random pipelines: answers as if sent one by one',
+    2,
+    async (seed) => {
+      const random = new KeyedRandom(seed, 'commands')
+      const commands = times(300, () => drawCommand(random))
+      const run = async (nodes: number, node: object) => {
+        let answers: Answer[] = []
+        await withCluster({ nodes, seed, node }, async (cluster) => {
+          answers = await cluster.run(pipeline(await RespClient.dial(cluster), commands))
+        })
+        return answers.map(comparable)
+      }
+      const expected = await run(1, {
+        shortcutsOff: ['redis.batches', 'paxos.immediate-changes'],
       })
-      return answers.map(comparable)
-    }
-    const expected = await run(1, {
-      shortcutsOff: ['redis.change-chains', 'paxos.immediate-changes'],
-    })
-    expect(await run(seed % 2 === 0 ? 1 : 3, { smallCollectionBytesMax: 100 })).toEqual(expected)
-  })
+      expect(await run(seed % 2 === 0 ? 1 : 3, { smallCollectionBytesMax: 100 })).toEqual(expected)
+    },
+  )
 
-  test('change chains: 300 pushes, then 300 pops: each pipeline takes a few writes', async () => {
+  test('pipeline batches: 300 pushes, then 300 pops: each pipeline takes a few writes', async () => {
     await withCluster({ nodes: 1, seed: 1 }, async (cluster) => {
       const client = await RespClient.dial(cluster)
       const writes = jest.spyOn(SoleReplica.prototype, 'give')
@@ -74,7 +87,7 @@ describe('change chains', () => {
     })
   })
 
-  test('change chains: large replies that the client does not read: the rest waits for it', async () => {
+  test('pipeline batches: large replies that the client does not read: the rest waits for it', async () => {
     await withCluster({ nodes: 1, seed: 2 }, async (cluster) => {
       const [client, other] = [await RespClient.dial(cluster), await RespClient.dial(cluster)]
       const value = 'v'.repeat(200_000)
@@ -89,7 +102,7 @@ describe('change chains', () => {
     })
   })
 
-  test('change chains: a push and a pop while a client is blocked: that client is served', async () => {
+  test('pipeline batches: a push and a pop while a client is blocked: that client is served', async () => {
     await withCluster({ nodes: 1, seed: 3 }, async (cluster) => {
       const [client, blocked] = [await RespClient.dial(cluster), await RespClient.dial(cluster)]
       const taken = blocked.ask('BLPOP', 'list', 1)
@@ -108,7 +121,7 @@ describe('change chains', () => {
     ['XDEL', 's', '1-1'],
     ['XTRIM', 's', 'MAXLEN', 0],
   ])(
-    'change chains: XADD and %s while a client is blocked: it gets the entry',
+    'pipeline batches: XADD and %s while a client is blocked: it gets the entry',
     async (...removal) => {
       await withCluster({ nodes: 1, seed: 7 }, async (cluster) => {
         const [client, blocked] = [await RespClient.dial(cluster), await RespClient.dial(cluster)]
@@ -120,7 +133,7 @@ describe('change chains', () => {
     },
   )
 
-  test('change chains: keyspace notifications: each command has its own', async () => {
+  test('pipeline batches: keyspace notifications: each command has its own', async () => {
     await withCluster({ nodes: 3, seed: 8 }, async (cluster) => {
       const [client, listener] = [await RespClient.dial(cluster), await RespClient.dial(cluster, 1)]
       await cluster.run(listener.ask('SUBSCRIBE', '__keyspace@0__:list'))
@@ -137,7 +150,7 @@ describe('change chains', () => {
     })
   })
 
-  test('change chains: a time in the past: later commands find no value, and their change stays', async () => {
+  test('pipeline batches: a time in the past: later commands find no value, and their change stays', async () => {
     await withCluster({ nodes: 3, seed: 6 }, async (cluster) => {
       const client = await RespClient.dial(cluster)
       const commands = [
@@ -150,7 +163,7 @@ describe('change chains', () => {
     })
   })
 
-  test('change chains: a timeout: the whole chain fails, and never overtakes later commands', async () => {
+  test('pipeline batches: a timeout: the whole batch fails, and never overtakes later commands', async () => {
     await withCluster({ nodes: 3, seed: 4 }, async (cluster) => {
       const client = await RespClient.dial(cluster)
       const push = (from: number) =>
@@ -171,7 +184,7 @@ describe('change chains', () => {
     })
   })
 
-  test('change chains: pipelines and transactions of three nodes on one key: each keeps its order', async () => {
+  test('pipeline batches: pipelines and transactions of three nodes on one key: each keeps its order', async () => {
     await withCluster({ nodes: 3, seed: 5 }, async (cluster) => {
       const clients = await dialAll(cluster)
       const work = async (client: RespClient, node: number) => {
@@ -198,3 +211,60 @@ async function dialAll(cluster: SimulatedCluster): Promise<RespClient[]> {
     clients.push(await RespClient.dial(cluster, node))
   return clients
 }
+
+const THREE = { nodes: 3, seed: 1, node: { partitionBits: 10 } }
+
+test.each([1, 3])('pipeline batches: %d nodes refuse one command: the others run', (nodes) =>
+  withCluster(
+    { ...THREE, nodes, node: { ...THREE.node, valueBytesMax: 1_024 } },
+    async (cluster) => {
+      const client = await RespClient.dial(cluster)
+      const counts = times(6, (i) => ['INCR', `n${i}`])
+      for (const refused of [
+        ['APPEND', 'long', 'x'.repeat(2_000)],
+        ['INCR', ''],
+      ]) {
+        const alone = errorText(await cluster.run(client.ask(...refused)))
+        const answers = await cluster.run(pipeline(client, [...counts, refused, ...counts]))
+        const from = answers[0] as number
+        expect(answers.map(comparable)).toEqual([
+          ...times(6, () => from),
+          alone,
+          ...times(6, () => from + 1),
+        ])
+      }
+    },
+  ),
+)
+
+test('pipeline batches: SETs and EXECs overwrite a followed key: each has its event', () =>
+  withCluster(THREE, async (cluster) => {
+    const [client, listener] = [await RespClient.dial(cluster), await RespClient.dial(cluster, 1)]
+    await cluster.run(listener.ask('SUBSCRIBE', '__keyspace@0__:k'))
+    const others = times(6, (i) => ['SET', i, 1])
+    const changes = [
+      ['SET', 'k', 1],
+      ['DEL', 'k'],
+    ]
+    const inMulti = changes.flatMap((change) => [['MULTI'], change, ['EXEC']])
+    await cluster.run(pipeline(client, [...others, ...changes, ...others, ...inMulti]))
+    for (const event of ['set', 'del', 'set', 'del']) {
+      expect(await cluster.run(listener.next())).toEqual(['message', '__keyspace@0__:k', event])
+    }
+  }))
+
+test('pipeline batches: a connection at ONE has no majority: it loads and reads', () =>
+  withCluster(THREE, async (cluster) => {
+    const client = await RespClient.dial(cluster)
+    await cluster.run(client.ask('CASSIO.CONSISTENCY', 'ONE'))
+    await cluster.run(Promise.all([1, 2].map((node) => cluster.kill(node))))
+    const sets = times(20, (i) => ['SET', i % 10, i])
+    const rest = [
+      ['MSET', 'a', 1, 'b', 2],
+      ['DEL', 'a', 0],
+      ['MGET', 'a', 'b', 0, 1],
+      ['GET', 2],
+    ]
+    const answers = await cluster.run(pipeline(client, [...sets, ...rest]))
+    expect(answers).toEqual([...sets.map(() => 'OK'), 'OK', 2, [null, '2', null, '11'], '12'])
+  }))
