@@ -38,7 +38,7 @@ const BENCHMARKS = {
   'many-nodes': { about: 'founding, idle traffic and failure detection of up to 200 nodes' },
   members: { about: 'adding and replacing a node under load' },
   overload: { about: 'twice and ten times the load that three nodes can take' },
-  pipelines: { about: 'one Redis connection with mixed commands and DEL, beside another version' },
+  pipelines: { about: 'one Redis connection with and without pipelines, beside another version' },
   placement: { about: 'balance and movement of partitions' },
   queues: { about: 'BullMQ and Celery beside Redis, and transactions on one hot key' },
   'redis-commands': { about: "Redis' common commands, with and without pipelines, beside Redis" },
