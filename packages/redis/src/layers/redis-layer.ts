@@ -77,7 +77,10 @@ export function redisLayer(host: LayerHost): Layer<RespGateway> {
     stop: {
       endSessions: (silenceMs) => redis.endSessions(silenceMs),
       sessions: () => redis.sessions.size,
-      leavePeers: () => remoteSubscribers.close(),
+      leavePeers() {
+        remoteSubscribers.close()
+        redis.keyspaceEvents.close()
+      },
     },
   }
 }

@@ -4,7 +4,7 @@ import { CassioError, invariant, KEY_BYTES_MAX, ownRefusal } from '@cassiopeia/p
 import { Glob } from '../arguments/glob'
 import { encodeReply, Push, type RespVersion } from '../protocol/reply'
 import { mayMatch, mayReceive, maySubscribe } from './channel-access'
-import { checkChannel, isAboutKeys } from './keyspace-events'
+import { checkEvents, isAboutKeys } from './keyspace-events'
 import { type Message, messageOf } from './unread-messages'
 
 export interface Subscriber {
@@ -239,7 +239,7 @@ export class Channels {
 
   private addChannel(own: Subscriptions, name: string, bytes: Buffer): void {
     checkChannelSize(bytes, SUBSCRIBED_BYTES_MAX)
-    checkChannel(bytes, this.keyspace)
+    checkEvents(name)
     own.account.take(subscriptionBytes(name), 'subscribe to fewer channels, or use a pattern')
     this.byName.set(name, (this.byName.get(name) ?? new Set()).add(own))
   }
@@ -247,6 +247,7 @@ export class Channels {
   private addPattern(own: Subscriptions, name: string, bytes: Buffer): void {
     const known = this.patterns.get(name)
     const pattern = known ?? { glob: new Glob(bytes), subscribers: new Set() }
+    checkEvents(name, pattern.glob)
     const steps = known === undefined ? pattern.glob.searchSteps : 0
     if (this.searchSteps + steps > SEARCH_STEPS_MAX) {
       const message =

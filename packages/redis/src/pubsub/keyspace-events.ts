@@ -1,4 +1,4 @@
-import type { RepeatedLines, Timers } from '@cassiopeia/env'
+import type { RepeatedLines, Timer, Timers } from '@cassiopeia/env'
 import {
   type ClientKeyspace,
   type ExpiryFeed,
@@ -14,12 +14,14 @@ import {
   DataType,
   ITEMS_TYPE_AT,
   isTombstone,
+  KEYSPACES_MAX,
   keyspaceIdOfKey,
   keyspaceNumber,
   ownRefusal,
   ValueKind,
   withoutKeyspace,
 } from '@cassiopeia/protocol'
+import type { Glob } from '../arguments/glob'
 import { ChangeFollower } from './change-follower'
 import { isSentinelChannel } from './sentinel-channels'
 
@@ -32,6 +34,15 @@ const EVENT_CHANNEL = /^__key(space|event)@(0|[1-9]\d?)__:/
 const ONLY_CHANGES = /^__keyevent@[^:]*:(set|del)$/
 /** The events that are reported for a change, whichever command has made it. */
 const EVENTS: readonly string[] = ['set', 'del', 'expired']
+/** All channels that name an event and can have messages. A keyspace may be created later. */
+const SENT_CHANNELS: readonly string[] = EVENTS.flatMap((event) =>
+  Array.from({ length: KEYSPACES_MAX }, (_, number) => `__keyevent@${number}__:${event}`),
+)
+/**
+ * After a doubt about one key, changes are followed this long even without subscribers. Otherwise
+ * the feed would forget the key's new expiry, and disconnect the returning subscriber at that too.
+ */
+const RETURN_MS = 30_000
 /** Stands for the keyspace number of a pattern that names no particular keyspace. */
 const ANY_KEYSPACE = 'any'
 
@@ -60,17 +71,33 @@ export function eventChannelOf(name: Buffer): EventChannel | undefined {
 export function isAboutKeys(name: string, isAskedFor = false): boolean {
   if (name.startsWith(EVENT_CHANNELS)) return true
   if (isSentinelChannel(name)) return false
-  const [beginning] = name.split(/[*?[\\]/, 1)
-  return isAskedFor && beginning !== name && EVENT_CHANNELS.startsWith(beginning!)
+  const beginning = beginningOf(name)
+  return isAskedFor && beginning !== name && EVENT_CHANNELS.startsWith(beginning)
 }
 
-/** @throws ReplyError if the channel names an event that is never sent, so no client waits. */
-export function checkChannel(channel: Buffer, keyspace: ClientKeyspace): void {
-  const found = eventChannelOf(channel)
-  if (found === undefined || found.hasKey || keyspace.at(found.number) === undefined) return
-  const name = channel.toString('latin1')
-  if (EVENTS.includes(name.slice(found.bytes))) return
+/**
+ * @param glob Given if `name` is a pattern.
+ * @throws ReplyError if the name asks only for events that are never sent, so no client waits.
+ */
+export function checkEvents(name: string, glob?: Glob): void {
+  if (!name.startsWith('__keyevent')) return
+  if (SENT_CHANNELS.some((each) => glob?.matches(Buffer.from(each)) ?? each === name)) return
   throw ownRefusal(`${name} never has messages: the events of keys are "set", "del" and "expired"`)
+}
+
+/** Whether a subscription to a channel or pattern may be waiting for the expiry of a key. */
+function awaitsExpiry(name: string, wholeKey: Buffer | undefined): boolean {
+  if (ONLY_CHANGES.test(name)) return false
+  if (wholeKey === undefined) return true
+  const number = keyspaceNumber(keyspaceIdOfKey(wholeKey))
+  const key = withoutKeyspace(wholeKey).toString('latin1')
+  const channels = [`__keyspace@${number}__:${key}`, `__keyevent@${number}__:expired`]
+  return channels.some((channel) => channel.startsWith(beginningOf(name)))
+}
+
+/** The part of a name before its first wildcard. */
+function beginningOf(name: string): string {
+  return name.split(/[*?[\\]/, 1)[0]!
 }
 
 /**
@@ -84,6 +111,9 @@ export class KeyspaceEvents {
   /** The numbers of the keyspaces that clients have subscribed to since the last `end`. */
   private readonly numbers = new Set<number | typeof ANY_KEYSPACE>()
   private expiries: ExpiryFeed | undefined
+  /** Runs for `RETURN_MS`. */
+  private awaitingReturn: Timer | undefined
+  private hasSubscribers = false
 
   constructor(
     private readonly publish: (channel: Buffer, message: Buffer) => void,
@@ -104,10 +134,11 @@ export class KeyspaceEvents {
   async begin(names: readonly Buffer[]): Promise<void> {
     const named = new Set(names.map((name) => eventChannelOf(name)?.number ?? ANY_KEYSPACE))
     for (const number of named) this.numbers.add(number)
+    this.hasSubscribers = true
     this.expiries ??= this.node.watches.followExpiries(
       (key) => this.publishEvent('expired', 'x', key),
       (key) => this.expiryLevelOf(key),
-      () => this.onGap((name) => includesEvent(this.wanted(), 'x') && !ONLY_CHANGES.test(name)),
+      (key) => this.onExpiryGap(key),
     )
     this.adjustFollowers()
     const begun = [...this.followers]
@@ -123,15 +154,40 @@ export class KeyspaceEvents {
 
   /** Called when the last subscriber has left. */
   end(): void {
+    this.hasSubscribers = false
+    if (this.awaitingReturn !== undefined) return
     this.numbers.clear()
     this.adjustFollowers()
     this.expiries?.close()
     this.expiries = undefined
   }
 
+  /** Idempotent. */
+  close(): void {
+    this.awaitingReturn?.cancel()
+    this.awaitingReturn = undefined
+    this.end()
+  }
+
+  /** @param key Absent if the expiry of any key may have been missed. */
+  private onExpiryGap(key: Buffer | undefined): void {
+    if (key !== undefined && this.hasSubscribers) {
+      this.awaitingReturn?.cancel()
+      this.awaitingReturn = this.timers.after(RETURN_MS, () => {
+        this.awaitingReturn = undefined
+        if (!this.hasSubscribers) this.end()
+      })
+    }
+    this.onGap((name) => includesEvent(this.wanted(), 'x') && awaitsExpiry(name, key))
+  }
+
   /** Opens and closes followers to match `numbers`. Returns the new followers. */
   private adjustFollowers(): readonly ChangeFollower[] {
-    const { followers, numbers, node, timers, repeatedLines, onGap } = this
+    const { followers, numbers, node, timers, repeatedLines } = this
+    const onGap = () => {
+      this.expiries?.forgetChanges()
+      this.onGap()
+    }
     const asked = node.keyspace
       .all()
       .filter(({ number }) => numbers.has(number) || numbers.has(ANY_KEYSPACE))
@@ -163,6 +219,7 @@ export class KeyspaceEvents {
   private announce(event: WatchEvent): void {
     if (event.type === 'gap') return
     const { cell } = event
+    this.expiries?.noteChange(cell)
     if (isTombstone(cell, 0)) this.publishEvent('del', 'g', cellKey(cell, 0))
     else
       this.publishEvent(

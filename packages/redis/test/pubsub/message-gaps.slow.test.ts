@@ -155,3 +155,48 @@ test('resp: another node stops and returns: only those who may miss an expiry ar
       expect([ofExpiries.closed, ofWrites.closed]).toEqual([true, false])
     }
   }))
+
+test.each(['SET k v PX 300', 'INCR k|PEXPIRE k 300', 'SET k v'])(
+  'resp: %s right after the key has expired: the expiry is reported, or the subscriber leaves',
+  (lines) =>
+    withCluster(three, async (cluster) => {
+      const writer = await RespClient.dial(cluster, 0)
+      const ask = (line: string) => cluster.run(writer.ask(...line.split(' ')))
+      const writeAtExpiry = async (text: string) => {
+        await cluster.advance(Number(await ask('PTTL k')) + 3)
+        for (const line of text.split('|')) await ask(line)
+        await cluster.advance(100)
+      }
+      await ask('SET k v PX 1000')
+      const early = await subscribe(cluster, '__keyevent@0__:expired')
+      await writeAtExpiry('SET k v PX 1000')
+      expect(early.closed).toBe(true)
+      // The node has now seen the write whose value expires next.
+      const listener = await subscribe(cluster, '__keyspace@0__:k')
+      await writeAtExpiry(lines)
+      await ask('DEL k')
+      await cluster.advance(500)
+      const events: string[] = []
+      while (!/del|closed/.test(events.join())) {
+        events.push(
+          String(await cluster.run(listener.next()))
+            .split(',')
+            .at(-1)!,
+        )
+      }
+      expect(events.join()).toMatch(/^expired(,set)+,del$/)
+    }),
+)
+
+test('resp: a subscription to events that are never sent: is refused', () =>
+  withCluster({ nodes: 1, seed: 1 }, async (cluster) => {
+    const answerTo = async (line: string) =>
+      String(await cluster.run((await RespClient.dial(cluster)).ask(...line.split(' '))))
+    for (const name of ['0__:hset', '1__:lpush', '64__:set', '*__:expire', '0__:h*']) {
+      expect(await answerTo(`PSUBSCRIBE __keyevent@${name}`)).toMatch(/never has messages/)
+      expect(await answerTo(`SUBSCRIBE __keyevent@${name}`)).toMatch(/never has messages/)
+    }
+    for (const name of ['1__:set', '*__:expire*', '*']) {
+      expect(await answerTo(`PSUBSCRIBE __keyevent@${name}`)).toMatch(/^psubscribe/)
+    }
+  }))

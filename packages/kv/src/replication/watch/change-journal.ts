@@ -15,6 +15,7 @@ import {
   cellValue,
   cellWithoutValue,
   type ExpiryFilter,
+  expireCell,
   HeaderField,
   invariant,
   isHeaderCell,
@@ -371,9 +372,10 @@ export class ChangeJournal {
     const expired = this.recorders.get(EXPIRED)
     if (expired === undefined) this.expiries?.end()
     else {
-      this.expiries?.begin((key, version) => {
+      this.expiries?.begin((key, version, expiryMs) => {
         const cell = bareCellOf(key)
         cell.write(version, CELL_STAMP_AT, 'hex')
+        expireCell(cell, 0, expiryMs)
         this.add([expired], { cell, marks: 0 })
       })
     }

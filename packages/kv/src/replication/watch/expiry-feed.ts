@@ -1,6 +1,16 @@
 import { forEachLimited, Sleeper } from '@cassiopeia/env'
 import type { ChangesCursor } from '@cassiopeia/protocol'
-import { BoundedMap, cellKey, unpackCells, versionOf } from '@cassiopeia/protocol'
+import {
+  BoundedMap,
+  cellExpiryMs,
+  cellKey,
+  isTombstone,
+  type StampText,
+  stampTextMs,
+  unpackCells,
+  versionOf,
+} from '@cassiopeia/protocol'
+import { isAfterExpiry, UNKNOWN_VERSION } from './expiry-watch'
 import type { FeedPorts } from './feed'
 
 /** A polled member waits this long for a key to expire, before it answers that none has. */
@@ -13,12 +23,24 @@ const READS_MAX = 64
 /** The memory for recognizing a repeated report. It holds some 25,000 short keys. */
 const REPORTED_BYTES_MAX = 4 * 1024 * 1024
 const REPORT_OVERHEAD_BYTES = 128
+/** The memory for the latest changes of keys that expire. It holds some 15,000 short keys. */
+const CHANGED_BYTES_MAX = 4 * 1024 * 1024
+const CHANGE_OVERHEAD_BYTES = 256
+
+/** The latest change of a key that expires, or did. */
+interface Change {
+  readonly version: StampText
+  /** 0 if this version does not expire, or its expiry was reported. */
+  expiryMs: number
+  /** All changes of the key from this time on were noted. */
+  readonly sinceMs: number
+}
 
 export interface ExpiryFeedPorts extends Pick<FeedPorts, 'timers' | 'view' | 'ask'> {
   /** Reads a key at a quorum, as `FeedReads.read`. Undefined if the key is of no interest. */
   read(key: Buffer): Promise<Buffer> | undefined
-  /** Called when an expiry may go unreported. */
-  onGap(): void
+  /** Called when an expiry may go unreported: that of `key`, or else of any key. */
+  onGap(key?: Buffer): void
 }
 
 /**
@@ -32,6 +54,9 @@ export interface ExpiryFeedPorts extends Pick<FeedPorts, 'timers' | 'view' | 'as
  *
  * A member that was away reports its keys late, although another replica has taken its place. So
  * the latest reports are remembered, and their repetitions are dropped.
+ *
+ * No quorum can confirm the expiry of a key that is written again right afterwards. If `noteChange`
+ * has seen both writes, it reports that expiry. Otherwise the member's report causes a gap.
  */
 export class ExpiryFeed {
   /** Resolves when every member that answers has begun to report. */
@@ -42,6 +67,10 @@ export class ExpiryFeed {
     weightMax: REPORTED_BYTES_MAX,
     weigh: (_, name) => name.length + REPORT_OVERHEAD_BYTES,
   })
+  private readonly changed = new BoundedMap<Change>({
+    weightMax: CHANGED_BYTES_MAX,
+    weigh: (_, name) => name.length + CHANGE_OVERHEAD_BYTES,
+  })
   private isClosed = false
 
   constructor(
@@ -51,6 +80,26 @@ export class ExpiryFeed {
   ) {
     this.started = Promise.all(this.followAll()).then(() => {})
     void this.followNewMembers()
+  }
+
+  /** Reports the expiry of the value that a change has replaced. Pass all changes, in order. */
+  noteChange(cell: Buffer): void {
+    const key = cellKey(cell, 0)
+    const name = key.toString('latin1')
+    const before = this.changed.get(name)
+    const expiryMs = isTombstone(cell, 0) ? 0 : cellExpiryMs(cell, 0)
+    if (before === undefined && expiryMs === 0) return
+    const version = versionOf(cell, 0)
+    const sinceMs = before?.sinceMs ?? stampTextMs(version)
+    this.changed.setNewest(name, { version, expiryMs, sinceMs })
+    if (before !== undefined && isAfterExpiry(cell, before.expiryMs)) {
+      this.reportOnce(key, before.version)
+    }
+  }
+
+  /** Call it when `noteChange` may have missed a change. */
+  forgetChanges(): void {
+    this.changed.clear()
   }
 
   /** Idempotent. */
@@ -94,6 +143,8 @@ export class ExpiryFeed {
       cursor = kept
     }
     this.followed.delete(seat)
+    // Other members may have left expiries to this one, which has gone while it was out of reach.
+    if (cursor === undefined && !this.isClosed) this.ports.onGap()
   }
 
   /** @returns the cursor for the next request, or undefined if this request has failed. */
@@ -116,29 +167,46 @@ export class ExpiryFeed {
   }
 
   private async reportConfirmed(reports: readonly Buffer[]): Promise<void> {
-    const confirmed: boolean[] = []
+    const currents: (Buffer | undefined)[] = []
     let hasFailed = false
     const fail = () => {
       hasFailed = true
       return undefined
     }
-    const confirm = async (report: Buffer, index: number) => {
-      const current = await this.ports.read(cellKey(report, 0))?.catch(fail)
-      confirmed[index] = current !== undefined && confirms(current, report)
+    const read = async (report: Buffer, index: number) => {
+      currents[index] = await this.ports.read(cellKey(report, 0))?.catch(fail)
     }
-    await forEachLimited(reports.values(), READS_MAX, confirm, () => this.isClosed)
+    await forEachLimited(reports.values(), READS_MAX, read, () => this.isClosed)
     for (const [i, report] of reports.entries()) {
-      if (confirmed[i] === true && !this.isClosed && this.isNew(report))
-        this.report(cellKey(report, 0))
+      const current = currents[i]
+      if (current !== undefined && !this.isClosed) this.judge(report, current)
     }
     if (hasFailed && !this.isClosed) this.ports.onGap()
   }
 
-  private isNew(report: Buffer): boolean {
-    const name = versionOf(report, 0) + cellKey(report, 0).toString('latin1')
-    if (this.reported.has(name)) return false
-    this.reported.set(name, true)
-    return true
+  /** Compares a member's report with the key's current cell. */
+  private judge(report: Buffer, current: Buffer): void {
+    const [key, version, expiryMs] = [
+      cellKey(report, 0),
+      versionOf(report, 0),
+      cellExpiryMs(report, 0),
+    ]
+    const isKnown = version !== UNKNOWN_VERSION
+    if (isKnown && versionOf(current, 0) <= version) this.reportOnce(key, version)
+    else if (!isKnown || isAfterExpiry(current, expiryMs)) {
+      const change = this.changed.get(key.toString('latin1'))
+      if (change === undefined || change.sinceMs >= expiryMs) this.ports.onGap(key)
+    }
+  }
+
+  private reportOnce(key: Buffer, version: StampText): void {
+    const name = key.toString('latin1')
+    const change = this.changed.get(name)
+    // The key may be written again long after `reported` has forgotten it.
+    if (change?.version === version) change.expiryMs = 0
+    if (this.reported.has(version + name)) return
+    this.reported.set(version + name, true)
+    this.report(key)
   }
 
   private async wait(ms: number): Promise<void> {
@@ -147,9 +215,4 @@ export class ExpiryFeed {
     await rest.sleep(ms)
     this.rests.delete(rest)
   }
-}
-
-/** Whether a key's current cell agrees that the reported version was its last. */
-function confirms(current: Buffer, report: Buffer): boolean {
-  return versionOf(current, 0) <= versionOf(report, 0)
 }

@@ -6,7 +6,9 @@ import {
   isTombstone,
   keyHash,
   kindOfCell,
+  STAMP_BYTES,
   type StampText,
+  stampTextMs,
   versionOf,
 } from '@cassiopeia/protocol'
 import { type CellStore, type ReadSink, Visit } from '@cassiopeia/storage'
@@ -41,11 +43,21 @@ const REST_MS_MIN = 5
 const RETRY_MS = 5_000
 /** Compaction spares an unreported expired value at most this long, to bound the disk space. */
 const HOLD_MS_MAX = 10 * 60_000
+/** Stands for the version of a value that may have expired, but can no longer be read. */
+export const UNKNOWN_VERSION: StampText = '00'.repeat(STAMP_BYTES)
+
+type Report = (key: Buffer, version: StampText, expiryMs: number) => void
+
+/** Whether a cell was written after an earlier value's expiry. An `expiryMs` of 0 means none. */
+export function isAfterExpiry(cell: Buffer, expiryMs: number, at = 0): boolean {
+  if (expiryMs === 0 || cellExpiryMs(cell, at) === expiryMs) return false
+  return stampTextMs(versionOf(cell, at)) >= expiryMs
+}
 
 /**
  * Notices when keys that this node holds expire, as long as some node watches for expiries. The
  * first live replica of a key reports its expiry. So each expiry is normally reported once. While
- * nodes disagree on which replicas are live, it may be reported twice or not at all.
+ * a partition moves, all its replicas report, since they learn of the move's end one by one.
  * This node may have missed a later write, so `ExpiryFeed` checks each report with a quorum.
  *
  * 1. A search through the store, in small steps, adds the keys that have an expiry to `upcoming`.
@@ -57,7 +69,7 @@ const HOLD_MS_MAX = 10 * 60_000
  */
 export class ExpiryWatch {
   private readonly upcoming: UpcomingExpiries
-  private report: ((key: Buffer, version: StampText) => void) | undefined
+  private report: Report | undefined
   private timer: Timer | undefined
   private timerMs = Number.POSITIVE_INFINITY
   /** Identifies the running search through the store, if any. */
@@ -96,7 +108,7 @@ export class ExpiryWatch {
   }
 
   /** @param report Called with each key that has expired, and the `versionOf` its value. */
-  begin(report: (key: Buffer, version: StampText) => void): void {
+  begin(report: Report): void {
     if (this.isActive) return
     this.report = report
     this.upcoming.clear()
@@ -116,7 +128,12 @@ export class ExpiryWatch {
   note(cell: Buffer, at: number): void {
     const expiryMs = cellExpiryMs(cell, at)
     if (expiryMs === 0 || isTombstone(cell, at)) return
-    this.upcoming.add(cellKey(cell, at), expiryMs)
+    const key = cellKey(cell, at)
+    const formerMs = this.upcoming.add(key, expiryMs) ?? 0
+    if (isAfterExpiry(cell, formerMs, at)) {
+      const former = { key: Buffer.from(key), expiryMs: formerMs }
+      void this.expiredVersion(former).then((version) => this.reportIfAny(former, version))
+    }
     this.arm()
   }
 
@@ -221,10 +238,7 @@ export class ExpiryWatch {
       if (due.length === 0) break
       this.lookupSinceMs = due[0]!.expiryMs
       const expired = await Promise.all(due.map((each) => this.expiredVersion(each)))
-      due.forEach(({ key }, i) => {
-        const version = expired[i]
-        if (version !== undefined) this.report?.(key, version)
-      })
+      for (const [i, each] of due.entries()) this.reportIfAny(each, expired[i])
     }
     this.isReporting = false
     this.lookupSinceMs = Number.POSITIVE_INFINITY
@@ -236,22 +250,28 @@ export class ExpiryWatch {
     void this.seek(horizonMs)
   }
 
-  /** Returns the key's version if it has expired as expected, and this node must report it. */
+  private reportIfAny({ key, expiryMs }: UpcomingExpiry, version: StampText | undefined): void {
+    if (version !== undefined) this.report?.(key, version, expiryMs)
+  }
+
+  /** Returns the key's version if it may have expired as expected, and this node must report it. */
   private expiredVersion({ key, expiryMs }: UpcomingExpiry): Promise<StampText | undefined> {
     const view = this.ports.view()
     const hash = keyHash(key, 0, key.length)
     const partition =
       view === undefined ? 0 : partitionOfKeyAt(key, 0, key.length, hash, view.table.partitionBits)
-    if (view === undefined || leadingMember(view, partition) !== view.ownIndex) {
+    if (view === undefined) return Promise.resolve(undefined)
+    const isMoving = view.rowOf(partition).move !== undefined
+    if (!isMoving && leadingMember(view, partition) !== view.ownIndex)
       return Promise.resolve(undefined)
-    }
     return new Promise((resolve) => {
       const sink: ReadSink = {
         onRead: (_token, cell, at) => {
           const isSame = cell !== undefined && cellExpiryMs(cell, at) === expiryMs
-          resolve(isSame && !isTombstone(cell, at) ? versionOf(cell, at) : undefined)
+          if (isSame && !isTombstone(cell, at)) resolve(versionOf(cell, at))
+          else resolve(cell && isAfterExpiry(cell, expiryMs, at) ? UNKNOWN_VERSION : undefined)
         },
-        onReadFailed: () => resolve(undefined),
+        onReadFailed: () => resolve(UNKNOWN_VERSION),
       }
       this.ports.store.read(key, 0, key.length, partition, hash, sink, 0)
     })

@@ -31,17 +31,19 @@ export class UpcomingExpiries {
     return this.heap.peek()?.expiryMs
   }
 
-  /** Adds a key, or changes its expiry. The key is copied. */
-  add(key: Buffer, expiryMs: number): void {
+  /** Adds a key, or changes its expiry. The key is copied. @returns its former expiry, if known. */
+  add(key: Buffer, expiryMs: number): number | undefined {
     const name = key.toString('latin1')
-    if (this.times.get(name) === expiryMs) return
+    const formerMs = this.times.get(name)
+    if (formerMs === expiryMs) return formerMs
     if (expiryMs >= this.horizonMs) {
       this.times.delete(name)
-      return
+      return formerMs
     }
     this.times.set(name, expiryMs)
     this.push({ key: Buffer.from(key), expiryMs })
     if (this.bytes > this.bytesMax) this.keepHalf()
+    return formerMs
   }
 
   /** Removes and returns up to `count` keys that have expired by now. */
