@@ -3,9 +3,13 @@ import { writeFile } from 'node:fs/promises'
 import { loadavg } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
+import { KeyedRandom } from '@cassiopeia/env'
+import type { Direction } from '../chaos/faults'
+import { Links } from '../chaos/links'
+import { NodeProxy } from '../chaos/node-proxy'
 import { Program } from '../integration/hosts'
 import { Cluster, cassio, type NodeProcess } from '../integration/processes'
-import { Cleanup, until } from '../integration/world'
+import { Cleanup, freePorts, LOCAL_HOST, until } from '../integration/world'
 import { testOnUnix } from '../needs'
 import { deepOnly, IS_DEEP } from '../tiers'
 import { RawRedis } from './redis-tools'
@@ -15,11 +19,13 @@ import { RawRedis } from './redis-tools'
  *
  * The programs in `sentinel/` get the arguments `ADDRESSES [USER PASSWORD CA_FILE]`. Ten times a
  * second they write and read a key, and print `served CLIENT[/COPY] STARTED_MS ENDED_MS`. The deep
- * tests add Go and Java, and print each client's longest time without service.
+ * tests run all clients in each case, and print each client's longest time without service.
  */
 
 const SOURCES = join(__dirname, 'sentinel')
 const PYTHON = process.env.CASSIO_TEST_PYTHON
+/** A directory with the libraries of `sentinel/pom.xml`. Without it, the deep tests fetch them. */
+const JARS = process.env.CASSIO_TEST_JARS
 const SECRET = 'a-secret-that-is-long-enough'
 /** A client counts as served after this many steps. */
 const STEPS = 10
@@ -49,29 +55,60 @@ const runners: Runner[] = [
   },
 ]
 if (PYTHON) runners.push({ clients: ['redis-py'], command: [PYTHON, join(SOURCES, 'client.py')] })
+/** The gate runs these in a test of their own. */
+const others: Runner[] = []
+if (PYTHON)
+  others.push({ clients: ['cacheops'], command: [PYTHON, join(SOURCES, 'cached_models.py')] })
+if (has('php', ['-r', "require 'Predis/autoload.php';"], 'PHP with Predis')) {
+  others.push({ clients: ['Predis'], command: ['php', join(SOURCES, 'client.php')] })
+}
 
 async function build(program: string, ...args: string[]): Promise<void> {
   const env = { ...process.env, GOTOOLCHAIN: 'local' }
   await promisify(execFile)(program, args, { cwd: SOURCES, env })
 }
 
-function has(program: string, flag: string): boolean {
-  const isThere = spawnSync(program, [flag]).status === 0
-  if (!isThere) process.stderr.write(`a client is left out, since it needs ${program}\n`)
-  return isThere
+function has(program: string, args: readonly string[], what = program): boolean {
+  return spawnSync(program, args).status === 0 || lacks(what)
+}
+
+/** The quick compiler alone makes the start cheaper. */
+function java(jars: string, file: string): string[] {
+  return ['java', '-XX:TieredStopAtLevel=1', '-cp', join(jars, '*'), join(SOURCES, file)]
+}
+
+function lacks(what: string): false {
+  process.stderr.write(`a client is left out, since it needs ${what}\n`)
+  return false
 }
 
 beforeAll(async () => {
   const directory = await cleanup.directory()
-  if (IS_DEEP && has('go', 'version')) {
+  if (IS_DEEP && has('go', ['version'])) {
     await build('go', 'build', '-buildvcs=false', '-o', join(directory, 'client'))
     runners.push({ clients: ['go-redis'], command: [join(directory, 'client')] })
   }
-  if (IS_DEEP && has('mvn', '--version')) {
-    await build('mvn', '-B', 'dependency:copy-dependencies', `-DoutputDirectory=${directory}`)
-    const command = ['java', '-cp', join(directory, '*'), join(SOURCES, 'JedisClient.java')]
-    runners.push({ clients: ['Jedis'], command })
+  const fetch = async (...options: string[]) => {
+    if (!IS_DEEP || !has('mvn', ['--version'])) return undefined
+    const jars = await cleanup.directory()
+    await build(
+      'mvn',
+      '-B',
+      'dependency:copy-dependencies',
+      `-DoutputDirectory=${jars}`,
+      ...options,
+    )
+    return jars
   }
+  const jars = JARS ?? (await fetch())
+  if (jars === undefined) lacks('CASSIO_TEST_JARS')
+  else if (IS_DEEP) runners.push({ clients: ['Jedis'], command: java(jars, 'JedisClient.java') })
+  // Version 6 subscribes to `*`, and 7.9 to a list of channels.
+  for (const each of [jars, await fetch('-Dlettuce=7.9.0.RELEASE')]) {
+    const clients = ['Lettuce', 'MasterReplica']
+    if (each !== undefined) others.push({ clients, command: java(each, 'LettuceClient.java') })
+  }
+  if (IS_DEEP) runners.push(...others)
 }, TEST_MS)
 afterAll(() => cleanup.run())
 
@@ -90,10 +127,7 @@ async function startNodes(own: Cleanup, isSecured: boolean) {
     await writeFile(join(directory, 'ca.crt'), stdout)
     login.push('app', 'its-password', join(directory, 'ca.crt'))
   }
-  const named = async () => {
-    const answer = await root.ask('SENTINEL', 'GET-MASTER-ADDR-BY-NAME', 'mymaster')
-    return cluster.nodes.find(({ address }) => address === (answer as string[]).join(':'))!
-  }
+  const named = () => namedAt(cluster, cluster.addresses[0]!, cluster.secret)
   const connections = async () => {
     let sum = 0
     for (const address of cluster.addresses) {
@@ -134,6 +168,45 @@ async function untilServed(program: Program, client: string, copies: number, sin
   return ends
 }
 
+/** @param first It is hardest for clients if the named node is also the first of their Sentinels. */
+function startClients(
+  own: Cleanup,
+  chosen: readonly Runner[],
+  cluster: Cluster,
+  first: NodeProcess,
+  login: readonly string[] = [],
+  crowd = 1,
+) {
+  const addresses = [...new Set([first.address, ...cluster.addresses])].join()
+  const running = chosen.flatMap(({ clients, command: [file, ...args], hasCopies }) => {
+    const more = hasCopies ? [`--copies=${crowd}`] : []
+    const program = new Program(own, file!, [...args, ...more, addresses, ...login])
+    return clients.map((client) => ({ program, client, copies: hasCopies ? crowd : 1 }))
+  })
+  const served = async (sinceMs: number) => {
+    const ends: number[][][] = []
+    for (const { program, client, copies } of running) {
+      ends.push(await untilServed(program, client, copies, sinceMs))
+    }
+    return ends
+  }
+  return { running, served }
+}
+
+/** Returns the node that the Sentinel at this address names, as soon as it names one. */
+function namedAt(cluster: Cluster, address: string, secret?: string): Promise<NodeProcess> {
+  return until(`${address} names a node`, async () => {
+    const client = await RawRedis.open(address)
+    try {
+      if (secret !== undefined) await client.ask('AUTH', secret)
+      const answer = await client.ask('SENTINEL', 'GET-MASTER-ADDR-BY-NAME', 'mymaster')
+      return cluster.nodes.find((node) => node.address === [answer].flat().join(':'))
+    } finally {
+      client.close()
+    }
+  })
+}
+
 const CASES = [
   ['paused', 'logins and TLS', 1],
   ...deepOnly(
@@ -152,21 +225,7 @@ for (const [fault, security, crowd] of CASES) {
     const own = new Cleanup()
     try {
       const { cluster, login, named, connections } = await startNodes(own, security !== 'no logins')
-      const first = await named()
-      // It is hardest for clients if the named node is also the first of their Sentinels.
-      const addresses = [...new Set([first.address, ...cluster.addresses])].join()
-      const running = runners.flatMap(({ clients, command: [file, ...args], hasCopies }) => {
-        const more = hasCopies ? [`--copies=${crowd}`] : []
-        const program = new Program(own, file!, [...args, ...more, addresses, ...login])
-        return clients.map((client) => ({ program, client, copies: hasCopies ? crowd : 1 }))
-      })
-      const served = async (sinceMs: number) => {
-        const ends: number[][][] = []
-        for (const { program, client, copies } of running) {
-          ends.push(await untilServed(program, client, copies, sinceMs))
-        }
-        return ends
-      }
+      const { running, served } = startClients(own, runners, cluster, await named(), login, crowd)
       await served(0)
       const count = await connections()
       const failing = await named()
@@ -187,3 +246,53 @@ for (const [fault, security, crowd] of CASES) {
   const title = `conformance: ${situation}: the named node is ${fault}: all go on`
   testOnUnix('signals')(title, run, TEST_MS)
 }
+
+/** Starts three nodes behind proxies. `cutOff` parts one from the others, but not from clients. */
+async function startBehindProxies(own: Cleanup) {
+  const links = new Links(new KeyedRandom(1, 'links'))
+  const advertise = async (port: number) => {
+    const outer = await freePorts(1)
+    const address = `${LOCAL_HOST}:${outer}`
+    const proxy = new NodeProxy(links, address, port, (sender) => sender || undefined)
+    own.add(() => proxy.close())
+    await proxy.open(outer)
+    return address
+  }
+  const cluster = await Cluster.start(own, { advertise })
+  const cutOff = ({ address }: NodeProcess) => {
+    const rest = cluster.addresses.filter((each) => each !== address)
+    const where = rest.flatMap((each): Direction[] => [
+      [address, each],
+      [each, address],
+    ])
+    return links.lay(where, { hold: true })
+  }
+  return { cluster, cutOff }
+}
+
+test(
+  'conformance: Predis, Lettuce, cacheops: their first Sentinel is cut off, the next killed: all go on',
+  async () => {
+    const own = new Cleanup()
+    try {
+      const { cluster, cutOff } = await startBehindProxies(own)
+      const first = await namedAt(cluster, cluster.addresses[0]!)
+      const { served } = startClients(own, others, cluster, first)
+      await served(0)
+      const heal = cutOff(first)
+      const other = cluster.addresses.find((each) => each !== first.address)!
+      await until('another node is named', async () => (await namedAt(cluster, other)) !== first)
+      await served(Date.now())
+      heal()
+      const next = await until('the first node names another', async () => {
+        const named = await namedAt(cluster, first.address)
+        return named !== first && named
+      })
+      await next.kill()
+      await served(Date.now())
+    } finally {
+      await own.run()
+    }
+  },
+  TEST_MS,
+)

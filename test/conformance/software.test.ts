@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { Cluster } from '../integration/processes'
 import { Cleanup } from '../integration/world'
 import { byTier, IS_DEEP } from '../tiers'
+import { run, startRedis, testWith } from './redis-tools'
 
 const cleanup = new Cleanup()
 let cluster: Cluster
@@ -81,5 +82,14 @@ describe('conformance: software that is made for Redis', () => {
   const testPython = PYTHON === undefined ? test.skip : test
   testPython('conformance: libraries for Python: work as they are', () => {
     expectUses(usesOf(PYTHON!, 'software.py'), IN_PYTHON)
+  })
+
+  const testBoth = PYTHON === undefined ? test.skip : testWith('redis-server')
+  testBoth('conformance: django-cacheops: caches and invalidates as with Redis', async () => {
+    const program = join(__dirname, 'sentinel', 'cached_models.py')
+    for (const address of [await startRedis(cleanup), cluster.addresses[0]]) {
+      const said = await run(PYTHON!, [program, `redis://${address}`])
+      expect(said.trim()).toBe('[[[5, 5], 1], [[7, 7], 1]]')
+    }
   })
 })

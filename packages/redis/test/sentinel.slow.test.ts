@@ -187,10 +187,15 @@ describe('sentinel', () => {
         false,
       ])
       expect(await namedBy(cluster, order.slice(0, 2))).toEqual([
-        expect.stringMatching(/^MASTERDOWN /),
+        expect.stringMatching(/^IDONTKNOW /),
       ])
       await weak.expect(['SENTINEL MASTERS', []])
       await agreed(cluster, order.slice(2))
+      // Lettuce asks no other Sentinel.
+      await weak.ask('CLIENT SETINFO LIB-NAME Lettuce(spring-data-redis)')
+      const guesses = new Set<unknown>()
+      for (let i = 0; i < 30; i += 1) guesses.add(((await weak.ask(ASK)) as string[]).join(' '))
+      expect(guesses).toEqual(new Set(order.slice(2).map((node) => words(cluster, node))))
     })
   })
 
@@ -270,7 +275,7 @@ describe('sentinel', () => {
   })
 
   test('sentinel: users: each may ask and subscribe, and only root may announce a switch', async () => {
-    await withRedisUsers(async ({ cluster, dial, user }) => {
+    await withRedisUsers(async ({ cluster, dial, root, user }) => {
       await (await dial()).expect([ASK, /^NOAUTH .* login for its Sentinels/])
       await (await user('wide', '&* +@all')).expect(['PUBLISH +switch-master x', NO_CHANNELS])
       const narrow = await user('narrow', '~own:* +@all')
@@ -278,12 +283,16 @@ describe('sentinel', () => {
         [ASK, words(cluster, 0).split(' ')],
         ['SENTINEL MASTER other', /^ERR No such master .* mymaster$/],
         ['ROLE', ['master', 0, []]],
-        ['PSUBSCRIBE *', NO_CHANNELS],
+        ['PSUBSCRIBE *s', NO_CHANNELS],
         ['SUBSCRIBE +switch-master', ['subscribe', '+switch-master', 1]],
         ['PSUBSCRIBE [-+]sdown', ['psubscribe', '[-+]sdown', 2]],
         // go-redis names it together with +switch-master, so a refusal would cost it both.
         ['SUBSCRIBE +replica-reconf-done', ['subscribe', '+replica-reconf-done', 3]],
       )
+      const lettuce = await user('narrow', '~own:* +@all')
+      await lettuce.expect(['PSUBSCRIBE *', ['psubscribe', '*', 1]])
+      await root.expect(['PUBLISH private x', 0], ['PUBLISH +odown x', 1])
+      expect(await lettuce.next()).toEqual(['pmessage', '*', '+odown', 'x'])
     })
   })
 })

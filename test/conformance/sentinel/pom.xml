@@ -3,11 +3,19 @@
   <groupId>cassiopeia</groupId>
   <artifactId>sentinel-clients</artifactId>
   <version>0</version>
+  <properties>
+    <lettuce>6.6.0.RELEASE</lettuce>
+  </properties>
   <dependencies>
     <dependency>
       <groupId>redis.clients</groupId>
       <artifactId>jedis</artifactId>
       <version>6.2.0</version>
+    </dependency>
+    <dependency>
+      <groupId>io.lettuce</groupId>
+      <artifactId>lettuce-core</artifactId>
+      <version>${lettuce}</version>
     </dependency>
   </dependencies>
 </project>

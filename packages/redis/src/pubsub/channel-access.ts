@@ -13,6 +13,7 @@ import { isSentinelChannel } from './sentinel-channels'
  */
 
 const EVENT_BYTES = Buffer.from(EVENT_CHANNELS)
+const ALL_CHANNELS = Buffer.from('*')
 
 /** Whether the nodes publish on this channel. Of the users only root may, to prevent forgery. */
 export function isReservedChannel(channel: Buffer): boolean {
@@ -42,7 +43,8 @@ export function mayMatch(
   { prefix: start }: Glob,
   keyspace: ClientKeyspace,
 ): boolean {
-  if (isSentinelChannel(pattern)) return true
+  // Lettuce 6 subscribes to `*` on its Sentinels, and does not connect if they refuse.
+  if (isSentinelChannel(pattern) || pattern.equals(ALL_CHANNELS)) return true
   const key = aboutKeys(start, keyspace)?.key
   if (key !== undefined) return mayReadSome(permissions, key)
   const isReadable = ({ prefix }: ClientKeyspace) => mayReadSome(permissions, prefix)

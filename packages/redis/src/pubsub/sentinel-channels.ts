@@ -6,6 +6,8 @@ const NAMES: ReadonlySet<string> = new Set([
   ...['+switch-master', 'switch-master', '+sdown', '[-+]sdown', '[-+]odown'],
   ...['+slave', '+slave-reconf-done', '+replica-reconf-done', '+sentinel'],
   ...['-sdown', '+odown', '-odown', '+reboot'],
+  ...['+elected-leader', '+reset-master', '+role-change', '+convert-to-slave'],
+  ...['failover-end', 'failover-end-for-timeout', 'fix-slave-config'],
 ])
 const NAME_BYTES_MAX = Math.max(...[...NAMES].map(({ length }) => length))
 

@@ -90,6 +90,23 @@ export class NamedNode {
     return this.isUp(view, this.named) || this.downBeats >= DOUBT_BEATS ? this.named : undefined
   }
 
+  /**
+   * Returns a seat that may serve while this node cannot, for a client that asks no other node. If
+   * this node is cut off, that is a node out of its reach. The choice is random, so that the client
+   * gets past dead nodes when it asks again.
+   * @param unit A random number, 0 <= n < 1.
+   */
+  guess(unit: number): number | undefined {
+    const view = this.facts.view()
+    if (view === undefined) return undefined
+    const isOwnFault = this.facts.isLeaving() || this.facts.hasBadClock()
+    if (!isOwnFault && this.serves(view)) return undefined
+    const seats = this.machines(view)
+      .filter((seat) => !view.isOnOwnMachine(seat) && !this.facts.isReadOnly(seat))
+      .filter((seat) => this.isUp(view, seat) === isOwnFault)
+    return seats[Math.floor(unit * seats.length)]
+  }
+
   /** The seats that stand for the machines of this datacenter, in order. */
   machines(view: ClusterView): number[] {
     const isFirstLane = (seat: number) => !view.memberAt(seat)!.lane && !view.isSuperseded(seat)

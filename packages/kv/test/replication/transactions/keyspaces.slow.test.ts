@@ -5,7 +5,7 @@ import type { RespClient } from '../../../../redis/test/resp-client'
 import type { TransactionView } from '../../../src/replication/transactions/transaction-view'
 import { TwoPhaseCommit } from '../../../src/replication/transactions/two-phase-commit'
 import { loseDecided, withScene } from '../paxos/home/home-scene'
-import { meetingNodeIn, partsOf } from './internals'
+import { forwardAllAt, meetingNodeIn, partsOf } from './internals'
 
 afterEach(() => jest.restoreAllMocks())
 
@@ -67,7 +67,7 @@ testSeeds(
         const origin = 1 - meetingNodeIn(cluster)
         const east = await scene.dial('east', origin)
         loseDecided(cluster)
-        partsOf(cluster, origin).serial.noteContended(Buffer.from('a'))
+        forwardAllAt(cluster, origin)
         const script = "EVAL return(redis.call('INCR','undeclared')) 0"
         expect(await cluster.run(multi(east, 'INCR a', 'SELECT 1', script))).toEqual([1, 'OK', 1])
         expect(await cluster.run(east.ask('GET', 'undeclared'))).toBe('1')

@@ -20,6 +20,8 @@ import { replicationFields, runIdOf } from './info'
  */
 
 const CANNOT_SERVE = 'this node is stopping, or reaches too few other nodes'
+/** Libraries that ask only the first Sentinel that accepts their connection, whatever it answers. */
+const ASKS_ONE_SENTINEL = /^lettuce/i
 
 const REPLICAS = aboutMaster('Returns the read-only nodes of this datacenter.', (gateway, seat) => {
   const { namedNode, view } = gateway.node
@@ -107,14 +109,17 @@ function aboutMaster(
     arity: 3,
     arguments: [argument('master-name')],
     summary,
-    run: ({ gateway }, [name]) => {
+    run: ({ gateway, library }, [name]) => {
       if (name!.toString('latin1') !== MASTER_NAME) {
         throw refusal(`No such master with that name: the name is ${MASTER_NAME}`)
       }
-      const seat = gateway.node.namedNode.ask()
+      const { namedNode } = gateway.node
+      const asksNoOther = ASKS_ONE_SENTINEL.test(library.get('lib-name') ?? '')
+      const seat =
+        namedNode.ask() ?? (asksNoOther ? namedNode.guess(gateway.random.unit()) : undefined)
       if (seat !== undefined) return answer(gateway, seat)
-      // After an error, clients ask their next Sentinel.
-      const text = `MASTERDOWN ${CANNOT_SERVE}, or finds no master: ask another Sentinel`
+      // Clients then ask their next Sentinel. Predis does so only after this error.
+      const text = `IDONTKNOW ${CANNOT_SERVE}, or finds no master: ask another Sentinel`
       throw new ReplyError(text, 'CASSIO_UNAVAILABLE')
     },
   }
