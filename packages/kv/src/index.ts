@@ -45,7 +45,7 @@ export { VERSION } from './base/common/version'
 export type { ClientKeyspace } from './services/keys/client-keyspace'
 export { cellOf } from './services/keys/collection-reader'
 export { OUTDATED } from './services/keys/collection-reads'
-export { checkWaiting, type SilenceTimer } from './services/keys/giving-up'
+export { checkWaiting, type SilenceTimer, type WaitingClient } from './services/keys/giving-up'
 export { sizeOfSmall } from './services/keys/items-call'
 export {
   despiteQuota,
@@ -57,11 +57,10 @@ export {
 } from './services/keys/key-operation'
 export type {
   KeyService,
-  TransactOptions,
   UpdateOptions,
   WriteReceipt,
 } from './services/keys/key-service'
-export { type BudgetWaiter, OVERHEAD_BYTES, RequestBudget } from './services/keys/request-budget'
+export { type BudgetWaiter, RequestBudget } from './services/keys/request-budget'
 export {
   checkRequest,
   checkWritable,

@@ -38,8 +38,6 @@ type Choices = Pick<ClientState, 'level' | 'keepsOrder'>
 export class KeyRequests {
   /** How many bytes each SET in progress has taken from the node's budget for writes. */
   private readonly budgetedBytes = new Uint32Array(IN_FLIGHT_MAX)
-  /** The key of each SET in progress that must keep its order, as latin1: see `Doubts`. */
-  private readonly keyNames: (string | undefined)[] = []
   private writesInProgress = 0
 
   constructor(
@@ -81,8 +79,7 @@ export class KeyRequests {
     let kind = hash
     if (keepsOrder) kind = coordinator.writes.keepsOrder(size) ? LOGGED : EVERY_KEY
     if (!this.order.admits(kind) || !this.takeBudget(size)) return BeginResult.later
-    const keyName = keepsOrder ? source.toString('latin1', starts[1], ends[1]) : undefined
-    const number = this.beginWrite(kind, size, keyName)
+    const number = this.beginWrite(kind, size)
     const { cellsTaken } = counters
     this.put(number, level, request, valueIndex, size, hash, ttlMs)
     // The write waits for something, such as a stamp or a Paxos round, so it is not in the log yet.
@@ -127,16 +124,16 @@ export class KeyRequests {
   /**
    * Call this when a request has ended, before it is answered and loses its slot. If it was a SET,
    * its bytes return to the budget for writes.
-   * @returns the SET's key as latin1, if the SET had to keep its order.
+   * @returns whether it was a SET.
    */
-  end(number: number): string | undefined {
+  end(number: number): boolean {
     const at = this.order.slotOf(number)
     const bytes = this.budgetedBytes[at]!
-    if (bytes === 0) return undefined
+    if (bytes === 0) return false
     this.budgetedBytes[at] = 0
     this.writesInProgress -= 1
     this.gateway.node.keyService.budget.give(bytes)
-    return this.keyNames[at]
+    return true
   }
 
   /** Returns the size of the cell for a key and a value; 0 if the general path must refuse them. */
@@ -153,7 +150,7 @@ export class KeyRequests {
   }
 
   /** Registers a write that has taken `bytes` from the budget. Returns its request number. */
-  private beginWrite(hash: number, bytes: number, keyName: string | undefined): number {
+  private beginWrite(hash: number, bytes: number): number {
     const number = this.order.begin(hash, bytes)
     const slot = this.order.slotOf(number)
     invariant(
@@ -161,7 +158,6 @@ export class KeyRequests {
       'each SET gives its bytes back before its slot is used',
     )
     this.budgetedBytes[slot] = bytes
-    this.keyNames[slot] = keyName
     this.writesInProgress += 1
     return number
   }

@@ -37,6 +37,8 @@ const REPLY_BYTES_MAX = 128 * 1024
 const WORK_MS = 10
 /** Round trips between nodes. A transaction that reads as well as writes takes one more. */
 const Trips = Object.freeze({ plain: 1, atomic: 2, readingTransaction: 2, transaction: 4 })
+/** A transaction on contended keys takes about this many attempts, unless it can be forwarded. */
+const CONTENDED_ATTEMPTS = 4
 const PLAIN_WRITES: ReadonlySet<string> = new Set(['set', 'setex', 'psetex'])
 /** Commands that remove elements but lack `mayBeIdle`, by which `hidesChange` recognises pops. */
 const STREAM_REMOVALS: ReadonlySet<string> = new Set(['xdel', 'xtrim'])
@@ -199,8 +201,13 @@ export class PipelineBatches {
       if (!command.isGet || !commands[i - 1]?.isGet) alone += tripsOf(command)
     }
     const writes = commands.filter(({ isWrite }) => isWrite).length
-    if (writes === 0) return alone > Trips.readingTransaction
-    return alone > Trips.transaction + Number(writes < commands.length)
+    if (writes === commands.length) return alone > Trips.transaction
+    // Reads are not forwarded for contention: see `forwarding.ts`.
+    const { keyService } = this.session.gateway
+    const isContended =
+      keys.some((key) => keyService.isPassedOn(key)) && !keyService.isFar({ keys })
+    const together = writes === 0 ? Trips.readingTransaction : Trips.transaction + 1
+    return alone > together * (isContended ? CONTENDED_ATTEMPTS : 1)
   }
 
   private runGets(batch: Batch): void {

@@ -152,11 +152,9 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     this.writer.answerNull(number)
   }
 
-  onFailed(number: number, error: Error): void {
-    const keyName = this.keys.end(number)
-    if (keyName !== undefined && isUnknown(error)) {
-      this.session.doubts.add([Buffer.from(keyName, 'latin1')])
-    }
+  onFailed(number: number, error: Error, key?: Buffer): void {
+    const isSet = this.keys.end(number)
+    if (isSet && key !== undefined && isUnknown(error)) this.session.doubts.add([key])
     this.writer.answer(number, replyErrorOf(error))
   }
 

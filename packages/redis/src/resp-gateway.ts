@@ -161,7 +161,7 @@ export class RespGateway {
     const tuning = tuningOf(ports)
     this.usesPlainRequests = usesShortcut(ports, 'redis.plain-requests')
     this.batchBytesMax = usesShortcut(ports, 'redis.batches')
-      ? tuning.threshold('redis.chain-bytes', BATCH_BYTES_MAX, 64)
+      ? tuning.threshold('redis.batch-bytes', BATCH_BYTES_MAX, 64)
       : 0
     this.lentBytesMin = usesShortcut(ports, 'redis.lent-values')
       ? tuning.threshold('redis.lent-bytes', LENT_BYTES_MIN, 1)

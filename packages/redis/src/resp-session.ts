@@ -1,6 +1,5 @@
-import type { ClientKeyspace } from '@cassiopeia/kv'
+import type { ClientKeyspace, WaitingClient } from '@cassiopeia/kv'
 import type { ConsistencyCode } from '@cassiopeia/protocol'
-import type { Doubts } from './doubts'
 import type { Reply, ReplyError } from './protocol/reply'
 import type { ReplyWriter } from './reply-writer'
 import type { ConnectedClient, RespGateway } from './resp-gateway'
@@ -9,7 +8,8 @@ import type { ConnectedClient, RespGateway } from './resp-gateway'
 export interface RespSession extends ConnectedClient {
   readonly gateway: RespGateway
   readonly writer: ReplyWriter
-  readonly doubts: Doubts
+  /** See `doubts.ts`. */
+  readonly doubts: NonNullable<WaitingClient['doubts']>
   readonly auth: {
     logIn(user: string, password: Buffer): Promise<void> | undefined
     readonly checkBlocked: (() => void) | undefined

@@ -1,8 +1,8 @@
 import { ReadOrder } from '../../../packages/kv/src/replication/coordinator/read-order'
 import { ClientState } from '../../../packages/redis/src/client-state'
 import { COMMANDS } from '../../../packages/redis/src/commands'
+import { Snapshot } from '../../../packages/redis/src/commands/common/snapshot'
 import { Doubts } from '../../../packages/redis/src/doubts'
-import { Snapshot } from '../../../packages/redis/src/snapshot'
 import { Transaction } from '../../../packages/redis/src/transaction'
 import { around, type PlantedBug, replaceStatic } from './planted-bug'
 

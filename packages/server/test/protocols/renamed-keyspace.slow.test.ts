@@ -120,6 +120,8 @@ describe('renamed keyspace', () => {
       await createKeyspaces(cluster, 'shop')
       const caller = await select(cluster, 'shop')
       await caller.ask(['MSET', ...MANY.flatMap((key) => [key, 'old'])])
+      // Only below a majority do these commands take several steps.
+      await caller.ask('CASSIO.CONSISTENCY ONE')
       // The first writes are reported late, so no request is under way while it is dropped.
       const { writes } = cluster.node(0).context.coordinator as Internal
       const held: (() => void)[] = []

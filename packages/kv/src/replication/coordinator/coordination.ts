@@ -375,8 +375,9 @@ export class Coordination {
     const outcome = outcomeOf(error)
     this.note(requester, verb, level, outcome, startedMs)
     this.judge(operation, outcome)
+    const key = (error as CassioError).applied === 'unknown' ? operation.copyKey() : undefined
     this.end(operation)
-    requester.onFailed(token, error)
+    requester.onFailed(token, error, key)
   }
 
   /** Stores `cell` and `rest` as a hint for each replica that has not confirmed the write. */

@@ -73,7 +73,8 @@ export interface Requester {
   /** @param cell Contains a live cell at offset `at`. Valid during the call only. */
   onFound(token: CallToken, cell: Buffer, at: Offset): void
   onNotFound(token: CallToken): void
-  onFailed(token: CallToken, error: Error): void
+  /** @param key Given at least if the request is a write that may have been applied. */
+  onFailed(token: CallToken, error: Error, key?: Buffer): void
 }
 
 /**

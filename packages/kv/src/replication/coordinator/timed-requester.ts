@@ -55,7 +55,7 @@ export class TimedRequester implements Requester {
 
   onFailed(token: number, error: Error): void {
     this.end(outcomeOf(error))
-    this.inner.onFailed(token, error)
+    this.inner.onFailed(token, error, this.key)
   }
 
   private end(outcome: Outcome): void {

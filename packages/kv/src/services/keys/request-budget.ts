@@ -7,7 +7,7 @@ export interface BudgetWaiter {
 }
 
 /** Added to each request's bytes, so that many small requests also fill a `RequestBudget`. */
-export const OVERHEAD_BYTES = 64
+const OVERHEAD_BYTES = 64
 /** How soon a request tries again if the check `isFullFor` of `RequestBudget` has made it wait. */
 const RECHECK_MS = 5
 

@@ -12,7 +12,7 @@ import { forEach, ReplySizeLimit } from '../../key-batch'
 import { keysOf, transactOn } from '../../multi-key-command'
 import type { Reply } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
-import { Snapshot } from '../../snapshot'
+import { Snapshot } from './snapshot'
 
 /** Limits the keys of one read command. Transactions have a lower limit: they reread keys. */
 const KEYS_MAX = 100_000

@@ -1,6 +1,6 @@
 import type { FoundValue } from '@cassiopeia/kv'
-import { forEach } from './key-batch'
-import type { RespSession } from './resp-session'
+import { forEach } from '../../key-batch'
+import type { RespSession } from '../../resp-session'
 
 /**
  * Reads several keys as of one moment, without locks. The keys are read one by one, and then again.
