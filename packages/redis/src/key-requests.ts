@@ -1,4 +1,4 @@
-import { type BudgetWaiter, type ClientKeyspace, type Requester } from '@cassiopeia/kv'
+import type { BudgetWaiter, ClientKeyspace, Requester } from '@cassiopeia/kv'
 import { partitionOfKeyAt } from '@cassiopeia/placement'
 import {
   type CassioError,

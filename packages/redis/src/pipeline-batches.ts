@@ -144,6 +144,11 @@ export class PipelineBatches {
 
   private pause(batch: Batch): void {
     if (batch.commands.length === 0) return
+    // A client may send a few commands and close without reading. They run as if they were together.
+    if (this.session.closed && batch.aloneCount > 0) {
+      this.resume(batch)
+      return
+    }
     this.paused.push(batch)
     this.session.goOn()
   }

@@ -268,3 +268,15 @@ test('pipeline batches: a connection at ONE has no majority: it loads and reads'
     const answers = await cluster.run(pipeline(client, [...sets, ...rest]))
     expect(answers).toEqual([...sets.map(() => 'OK'), 'OK', 2, [null, '2', null, '11'], '12'])
   }))
+
+test('pipeline batches: the client sends a few SETs and closes: all take effect', () =>
+  withCluster(THREE, async (cluster) => {
+    const [client, other] = [await RespClient.dial(cluster), await RespClient.dial(cluster)]
+    await cluster.run(client.ask('SET', 'warm', 1))
+    const sets = times(4, (i) => ['SET', i, 'v'])
+    client.write(Buffer.concat(sets.map(encodeRequest)))
+    await cluster.run(client.next())
+    client.destroy()
+    await cluster.advance(1_000)
+    expect(await cluster.run(other.ask('EXISTS', 0, 1, 2, 3))).toBe(4)
+  }))
