@@ -55,6 +55,34 @@ describe('scan', () => {
     })
   })
 
+  it('scan: the disk is too slow for the time limit: the replicas stop reading', async () => {
+    await withCluster({ nodes: 3, seed: 7, node: { readInPlace: false } }, async (cluster) => {
+      const client = await connectClient(cluster)
+      const { random } = cluster.clientPorts()
+      const entries = Array.from({ length: 1_000 }, (_, i) => [`key ${i}`, random.bytes(2_000)])
+      await cluster.run(client.setMany(entries as [string, Uint8Array][]))
+      const stores = [0, 1, 2].map((i): CellStore => insideOf(cluster.node(i)).store)
+      await cluster.run(Promise.all(stores.map((store) => store.flush())))
+      let running = 0
+      for (const [i, store] of stores.entries()) {
+        cluster.machine(i).disk.faults.readDelayMs = 300
+        const scanRange = store.scanRange.bind(store)
+        store.scanRange = (range, visit) => {
+          const counts = range.lower?.toString() === 'key' ? 1 : 0
+          running += counts
+          return scanRange(range, visit).finally(() => {
+            running -= counts
+          })
+        }
+      }
+      const scan = collect(client.keys({ prefix: 'key', order: 'key', timeoutMs: 1_000 }))
+      await expect(cluster.run(scan)).rejects.toMatchObject({ code: 'CASSIO_TIMEOUT' })
+      await cluster.advance(700)
+      expect(running).toBe(0)
+      await cluster.run(client.disconnect())
+    })
+  })
+
   it('scan: the lowest key among large values: few of the other values are read', async () => {
     await withCluster({ nodes: 1, seed: 7 }, async (cluster) => {
       const client = await connectClient(cluster)

@@ -196,7 +196,11 @@ export class CellRelay implements RelayPeer {
     const { store, local, decider } = this.parts
     const request = parsePageParams(call)
     const view = this.parts.view()
-    const { cells: packed, ends, until } = await readPage(store, request, call.bytesMax)
+    const {
+      cells: packed,
+      ends,
+      until,
+    } = await readPage(store, request, { bytesMax: call.bytesMax })
     const cells: Buffer[] = []
     const floorsMs: number[] = []
     const parts: { readonly partition: number; readonly count: number }[] = []

@@ -28,6 +28,13 @@ export const PAGE_CELLS_MAX = 10_000
  */
 export const TABLE_PAGES_MAX = 2
 
+export interface PageOptions {
+  readonly bytesMax?: number
+  readonly tombstones?: ScannedTombstones | undefined
+  /** Ends the read with CASSIO_TIMEOUT. Otherwise retries would pile up behind a slow disk. */
+  readonly isLate?: () => boolean
+}
+
 /** Begins `read` in its turn. Late reads leave the line without any work, which bounds it. */
 export function readInTurn<Page>(
   limit: ConcurrencyLimit,
@@ -53,8 +60,7 @@ export function pageBytesOf(ports: Pick<Ports, 'tuning'>): number {
 export async function readPage(
   store: CellStore,
   params: PageParams,
-  bytesMax = PAGE_BYTES_MAX,
-  tombstones?: ScannedTombstones,
+  { bytesMax = PAGE_BYTES_MAX, tombstones, isLate }: PageOptions = {},
 ): Promise<PackedPage> {
   const { partitions, afterKey, limit, keysOnly } = params
   const filter = params.omitsProven === true ? tombstones?.forPage() : undefined
@@ -72,7 +78,7 @@ export async function readPage(
   const wanted = { ...spanOf(params), partitions, afterKey, withoutValues: keysOnly, except }
   // The cells of a CQL statement must be seen together. Other keys have one cell each.
   const isSnapshot = params.withHidden === true
-  await store.scanRange({ ...wanted, isSnapshot }, (cell, at, partition) => {
+  await store.scanRange({ ...wanted, isSnapshot, isLate }, (cell, at, partition) => {
     if (filter?.omits(cell, at, partition) === true) return Visit.next
     const isTooLarge = cells.bytes + packedSize(cell, at, keysOnly) > bytesMax
     // The first cell is always returned, whatever its size.
@@ -107,8 +113,7 @@ export async function readPage(
 export async function readPageByKey(
   store: CellStore,
   params: PageParams,
-  bytesMax = PAGE_BYTES_MAX,
-  tombstones?: ScannedTombstones,
+  { bytesMax = PAGE_BYTES_MAX, tombstones, isLate }: PageOptions = {},
 ): Promise<PackedPage> {
   const { partitions, afterKey, limit, keysOnly } = params
   const filter = params.omitsProven === true ? tombstones?.forPage() : undefined
@@ -122,7 +127,7 @@ export async function readPageByKey(
   const isPastEnd = (cell: Buffer, at: number) => lowest.isTooHigh(cell, at)
   const range = { partitions, lower: from, upper, withoutValues: keysOnly, except, isPastEnd }
   let index = 0
-  await store.scanRange(range, (cell, at, partition) => {
+  await store.scanRange({ ...range, isLate }, (cell, at, partition) => {
     if (filter?.omits(cell, at, partition) === true) return Visit.next
     while (partitions[index]! < partition) index += 1
     lowest.enter(index)
@@ -146,13 +151,13 @@ export function answerPage(
   store: CellStore,
   method: string,
   params: unknown,
-  bytesMax: number,
-  tombstones?: ScannedTombstones,
+  options: PageOptions,
 ): Promise<PackedPage> | undefined {
   if (method !== 'page' && method !== 'page-by-key') return undefined
   const request = parsePageParams(params)
   const read = method === 'page' ? readPage : readPageByKey
-  return read(store, request, Math.min(bytesMax, request.bytesMax ?? bytesMax), tombstones)
+  const bytesMax = Math.min(options.bytesMax ?? PAGE_BYTES_MAX, request.bytesMax ?? Infinity)
+  return read(store, request, { ...options, bytesMax })
 }
 
 /** Validates the parameters that another node has sent. @throws CassioError CASSIO_INVALID. */

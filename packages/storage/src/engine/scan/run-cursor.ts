@@ -169,6 +169,7 @@ export class RunCursor implements SkippingCursor {
     return new Promise((resolve, reject) => {
       const onLoaded = (error: Error | undefined): void => {
         try {
+          this.slice.check()
           if (error !== undefined) reject(error)
           else if (this.arrive()) resolve(true)
           else if (this.slice.isOver || this.aheadBy !== undefined) resolve(false)

@@ -32,6 +32,8 @@ export interface ScanRange {
   readonly isSnapshot?: boolean | undefined
   /** With `isSnapshot`: an earlier snapshot to read. It must stay open until the scan ends. */
   readonly view?: StoreView | undefined
+  /** Asked after each pause and each wait for the disk. True fails the scan: CASSIO_TIMEOUT. */
+  readonly isLate?: (() => boolean) | undefined
   /** Whether no client waits for the scan, which then yields more often. Default false. */
   readonly isBackground?: boolean | undefined
 }

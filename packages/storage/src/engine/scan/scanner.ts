@@ -1,5 +1,5 @@
 import type { Clock, Timers, Usage } from '@cassiopeia/env'
-import { CELL_HEADER_BYTES, compareKeyOf } from '@cassiopeia/protocol'
+import { CassioError, CELL_HEADER_BYTES, compareKeyOf } from '@cassiopeia/protocol'
 import { RangeFinder } from '../../memtable/range-finder'
 import type { SkippingCursor } from '../../merge/cell-cursor'
 import { SkippingMerge } from '../../merge/skipping-merge'
@@ -133,6 +133,7 @@ export class Scanner {
       skipsDamage,
       isSnapshot,
       isBackground,
+      isLate,
       view: given,
     }: ScanOptions,
     visit: OnCell,
@@ -151,7 +152,12 @@ export class Scanner {
     // A view of no partitions only retains the memtables and tables.
     const view = given ?? new StoreView(memtables, version, span.first, isSnapshot ? span.last : -1)
     this.running += 1
-    const slice = new TimeSlice(this.parts.ports.timers, this.check, isBackground)
+    const check = (): void => {
+      this.check()
+      if (isLate?.() === true)
+        throw new CassioError('CASSIO_TIMEOUT', 'the scan has taken too long')
+    }
+    const slice = new TimeSlice(this.parts.ports.timers, check, isBackground)
     const isSkipped = skipsDamage ? (error: unknown) => tables.quarantineThrown(error) : undefined
     let merged: SkippingMerge | undefined
     try {
@@ -246,7 +252,7 @@ export class Scanner {
     for (;;) {
       if (!isLoaded) {
         await merged.load()
-        this.check()
+        slice.check()
       }
       if (merged.ended) return
       if (slice.isOver) await slice.next()
@@ -264,7 +270,7 @@ export class Scanner {
         const loading = isPast ? undefined : cells.open()
         if (loading !== undefined) {
           await loading
-          this.check()
+          slice.check()
         }
       } catch (error) {
         if (isSkipped?.(error) !== true) throw error

@@ -17,7 +17,7 @@ export class TimeSlice {
   /** @param check Throws when the scan must end. */
   constructor(
     private readonly timers: Timers,
-    private readonly check: () => void,
+    readonly check: () => void,
     isBackground = false,
   ) {
     this.turnWork = isBackground ? BACKGROUND_TURN_WORK : TURN_WORK
