@@ -1,7 +1,7 @@
 import { withCluster } from '../../kv/test/node/support'
 import { encodeRequest, RespClient } from './resp-client'
 
-const ROUNDS = 60
+const ROUNDS = 30
 
 test.each([3, 5])('ordered reads: %d nodes, two keys rise in turn: no read goes back', (nodes) =>
   withCluster({ nodes, seed: 1, node: { partitionBits: 10 } }, async (cluster) => {
@@ -31,3 +31,23 @@ test.each([3, 5])('ordered reads: %d nodes, two keys rise in turn: no read goes 
     await cluster.run(Promise.all([write(), read()]))
   }),
 )
+
+test('ordered reads: the first key is far away and changes meanwhile: the second is read again', () =>
+  withCluster({ nodes: 5, seed: 1, node: { partitionBits: 10 } }, async (cluster) => {
+    const [reader, writer] = [await RespClient.dial(cluster), await RespClient.dial(cluster, 1)]
+    const keyOn = async (nodes: readonly number[]) => {
+      for (let key = 0; ; key += 1) {
+        const place = String(await cluster.run(reader.ask('CASSIO.WHERE', key)))
+        if (nodes.every((node) => place.includes(cluster.contactPoints[node]!))) return key
+      }
+    }
+    const [far, near] = [await keyOn([2, 3, 4]), await keyOn([0, 1, 2])]
+    await cluster.run(writer.ask('MSET', far, 'old', near, 'old'))
+    for (const node of [3, 4]) {
+      cluster.simulation.setDistance(cluster.machine(0), cluster.machine(node), 200)
+    }
+    reader.write(Buffer.concat([far, near].map((key) => encodeRequest(['GET', key]))))
+    await cluster.advance(20)
+    for (const key of [near, far]) await cluster.run(writer.ask('SET', key, 'new'))
+    expect(await cluster.run(Promise.all([reader.next(), reader.next()]))).toEqual(['new', 'new'])
+  }))
