@@ -261,6 +261,11 @@ export class PipelineBatches {
       batch.hasTimedOut = code === 'CASSIO_TIMEOUT'
     }
     if (replies.length === 0) batch.aloneCount = commands.length
+    // The node has counted the step as one request, which would hide a pipeline's hot keys.
+    const { hotKeys } = this.session.gateway.node
+    for (const { keys: own, isWrite } of commands.slice(0, replies.length)) {
+      if (own.length === 1 && hotKeys.isDue()) hotKeys.add(own[0]!, 0, own[0]!.length, isWrite)
+    }
     this.answer(batch, replies)
   }
 

@@ -74,11 +74,12 @@ describe('slow requests', () => {
       await withCluster(options, async (cluster) => {
         const client = await connectClient(cluster)
         const redis = await RespClient.dial(cluster, 0)
+        const other = await RespClient.dial(cluster, 0)
         cluster.partition([
           [0, 'client', 'redis'],
           [1, 2],
         ])
-        const writes = [redis.ask('SET', 'k', 'v'), redis.ask('INCR', 'n')]
+        const writes = [redis.ask('SET', 'k', 'v'), other.ask('INCR', 'n')]
         await cluster.advance(60)
         cluster.heal()
         await cluster.run(Promise.all(writes))
