@@ -60,6 +60,7 @@ export type {
   UpdateOptions,
   WriteReceipt,
 } from './services/keys/key-service'
+export { isReceipt, type Receipt } from './services/keys/receipts'
 export { type BudgetWaiter, RequestBudget } from './services/keys/request-budget'
 export {
   checkRequest,

@@ -1,8 +1,9 @@
-import { type Elsewhere, type ForwardedLogin, NotForwarded } from '@cassiopeia/kv'
+import { type Elsewhere, type ForwardedLogin, NotForwarded, type Receipt } from '@cassiopeia/kv'
 import {
   CassioError,
   type ConsistencyCode,
   type ErrorCode,
+  FeatureLevel,
   isErrorCode,
 } from '@cassiopeia/protocol'
 import type { Caller, CommandSpec } from './command'
@@ -17,8 +18,9 @@ import { FORWARDED_BYTES_MAX } from './resp-gateway'
  * - A node whose rounds would cross datacenters forwards all changes to the key's leader.
  *
  * If the other node dies before it answers, the replies are lost. So a command whose reply may be
- * the last copy of some data (`mayTakeData`) is forwarded only for the second reason. There it has
- * no choice: competing rounds would time out, which loses elements even in a healthy cluster.
+ * the last copy of some data (`mayTakeData`) names a receipt, in which that node stores its answer
+ * (`receipts.ts`). Below the feature level of receipts, such a command is forwarded only for the
+ * second reason: there, competing rounds would time out even in a healthy cluster.
  *
  * The client must not notice the forwarding. So the other node only changes the keys, and returns
  * all other effects: the replies, the messages that scripts have published, and which keys have
@@ -49,6 +51,8 @@ export interface ForwardedCommands {
   readonly origin: Origin
   /** The sender's map epoch, to detect a keyspace that was since dropped or renamed. */
   readonly epoch?: number
+  /** If the commands change anything, their answer must be stored here. */
+  readonly receipt?: Receipt | undefined
 }
 
 /** The state of the client's node that affects the results of commands. */
@@ -110,7 +114,9 @@ export function forward(
   const { gateway, version, login, keyspace } = caller
   if (!given.every((each) => each !== undefined)) return undefined
   const scope = { keys, keyspaceId: keyspace?.id ?? 0 }
-  if (given.some(mayTakeData) && !gateway.keyService.isFar(scope)) return undefined
+  const takesData = given.some(mayTakeData)
+  const hasReceipt = takesData && gateway.node.features.has(FeatureLevel.receipts)
+  if (takesData && !hasReceipt && !gateway.keyService.isFar(scope)) return undefined
   const commands = given.map(({ words }) => words)
   const hasScript = given.some(({ spec }) => spec.group === 'scripting')
   const patterns = hasScript ? gateway.channels.patternCounts(CHANNELS_MAX) : undefined
@@ -136,7 +142,12 @@ export function forward(
   }
   const params = login.isUnchecked ? withoutLogin : { ...withoutLogin, login: login.forwarded() }
   const homeRequest = { ...scope, level, deadlineMs }
-  return gateway.forwarder.runOnce({ method: 'resp', params, homeRequest, bytes })?.then(
+  const send = (sent: ForwardedCommands) =>
+    gateway.forwarder.runOnce({ method: 'resp', params: sent, homeRequest, bytes, hasReceipt })
+  const answered = hasReceipt
+    ? gateway.keyService.receipts.forward(homeRequest, (receipt) => send({ ...params, receipt }))
+    : send(params)
+  return answered?.then(
     (answer) => {
       const { replies, messages, changed } = parseAnswer(answer, commands.length)
       for (const key of changed) gateway.waiters.wake(key)

@@ -6,6 +6,7 @@ import type { Batch } from '../../../packages/kv/src/replication/transactions/tr
 import { TransactionCoordinator } from '../../../packages/kv/src/replication/transactions/transaction-coordinator'
 import type { Job } from '../../../packages/kv/src/replication/transactions/transaction-job'
 import { KeyService } from '../../../packages/kv/src/services/keys/key-service'
+import { Receipts } from '../../../packages/kv/src/services/keys/receipts'
 import { TransactionKeys } from '../../../packages/kv/src/services/keys/transaction-keys'
 import { KnownReplies } from '../../../packages/redis/src/known-replies'
 import {
@@ -108,6 +109,12 @@ export const CONTENTION_BUGS: readonly PlantedBug[] = [
             })
           },
       ),
+  },
+  {
+    rig: 'tests',
+    name: 'a forwarded pop whose answer is lost runs again, without a look at its receipt',
+    suites: ['packages/redis/test/receipts'],
+    plant: () => replace(Receipts, 'settle', () => async () => undefined),
   },
   {
     name: 'a script that fails within a transaction keeps its messages',

@@ -72,6 +72,8 @@ const NODE_KINDS = {
   record:   row('transactions\0', 'none',   false, false, 'records', 'none', 'none', 'root'),
   // Which content may use a stamp that a client has given. These keys expire within minutes.
   claim:    row('claims\0',       'none',   false, false, 'none',  'none',  'none',  'root'),
+  // The answers to forwarded calls, in case their node dies. These keys expire within an hour.
+  receipt:  row('receipts\0',     'none',   false, false, 'none',  'none',  'none',  'root'),
   // All other reserved keys. A later release may have written them.
   unknown:  row('',               'none',   false, false, 'cells', 'none',  'count', 'root'),
 }

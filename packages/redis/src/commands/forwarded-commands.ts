@@ -1,4 +1,4 @@
-import { epochIn, type TransactionKeys } from '@cassiopeia/kv'
+import { epochIn, isReceipt, type TransactionKeys } from '@cassiopeia/kv'
 import { CassioError, ConsistencyLevel, invariant, VALUE_BYTES_MAX } from '@cassiopeia/protocol'
 import { Glob } from '../arguments/glob'
 import type { Caller, MultiKeyOperation } from '../command'
@@ -50,7 +50,7 @@ async function execute(
   passed: ForwardedCommands,
   deadlineMs: number,
 ): Promise<ForwardedAnswer> {
-  const { commands, watched, isTransaction, version, login: given, origin } = passed
+  const { commands, watched, isTransaction, version, login: given, origin, receipt } = passed
   const login = gateway.node.access.forwardedLogin(given)
   let lacksChannels = false
   let globs: (readonly [Glob, number])[] | undefined
@@ -63,6 +63,7 @@ async function execute(
   const caller: Caller = { gateway, version, isForwarded: true, login, subscribersOf }
   const parts = commands.map((words) => parseCommand(caller, words))
   const known = [...watched.map(([key]) => key), ...parts.flatMap(({ keys }) => keys)]
+  if (receipt !== undefined) known.push(receipt.key)
   let reservedBytes = 0
   let hasEnded = false
   const reserve = (bytes: number): void => {
@@ -93,6 +94,9 @@ async function execute(
     if (lacksChannels) throw declined("a script publishes, and the node's channels are unknown")
     const bytes = sizeOf(answer)
     if (!fits(gateway, bytes)) throw declined(TOO_LARGE)
+    if (receipt !== undefined && answer.changed.length > 0) {
+      gateway.keyService.receipts.store(keys, receipt, answer)
+    }
     reserve(bytes)
     return answer
   }
@@ -146,7 +150,8 @@ function declined(why: string): CassioError {
 }
 
 function parseParams(params: unknown): ForwardedCommands {
-  const { commands, watched, version, origin } = (params ?? {}) as Partial<ForwardedCommands>
+  const { commands, watched, version, origin, receipt } = (params ??
+    {}) as Partial<ForwardedCommands>
   const counts = [origin?.channels ?? [], origin?.patterns ?? []]
   const isValid =
     Array.isArray(commands) &&
@@ -159,6 +164,7 @@ function parseParams(params: unknown): ForwardedCommands {
     (version === 2 || version === 3) &&
     typeof origin?.maxValueBytes === 'number' &&
     ['undefined', 'string'].includes(typeof origin.datacenter) &&
+    (receipt === undefined || isReceipt(receipt)) &&
     counts.every(Array.isArray) &&
     counts.flat().every((each) => Buffer.isBuffer(each?.[0]) && Number.isSafeInteger(each[1]))
   if (isValid) return params as ForwardedCommands

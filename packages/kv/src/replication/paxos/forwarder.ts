@@ -1,4 +1,4 @@
-import { type Ports, sleep } from '@cassiopeia/env'
+import { type Ports, sleep, within } from '@cassiopeia/env'
 import {
   asUnknown,
   CassioError,
@@ -36,6 +36,8 @@ export interface ForwardedCall {
    * other one is lost.
    */
   readonly isOneAttempt?: boolean
+  /** The caller can find out the outcome (`receipts.ts`), so it does not wait for a lost node. */
+  readonly hasReceipt?: boolean
 }
 
 /** What has become of a forwarded call. */
@@ -49,7 +51,15 @@ export type Outcome =
     }
 
 /** The other node has changed nothing, so this node may run the call itself. */
-export class NotForwarded extends Error {}
+export class NotForwarded extends Error {
+  /**
+   * @param restartsTime The other node was lost, and the call gets its whole time limit again. With
+   *   only the rest, it could time out during its commit, and end as unknown after all.
+   */
+  constructor(readonly restartsTime = false) {
+    super()
+  }
+}
 
 export interface ForwarderParts {
   readonly view: () => ClusterView | undefined
@@ -73,6 +83,10 @@ const SHORT_CALL_MS = 500
 const WIDE_LAG_MS_MAX = 500
 /** A read is not forwarded for longer than this, since the leader may hang. */
 const FORWARDED_READ_MS = 200
+/** A call with a receipt is given up if it is overdue, and its node has been silent this long. */
+const SILENT_MS = 500
+/** Across datacenters, such a call is overdue only after the round trips of two commits. */
+const OVERDUE_TRIPS = 16
 
 /**
  * Forwards a client's call to another node, so that the Paxos rounds of several nodes do not
@@ -83,7 +97,8 @@ const FORWARDED_READ_MS = 200
  * Some calls have a name, which is a unique token that stays the same in each attempt. Three rules
  * hold once the outcome of an attempt is unknown:
  *
- * 1. Transactions and Redis commands have no name, so they are never run again.
+ * 1. Transactions and Redis commands have no name, so they are never run again, unless a receipt
+ *    shows that they have not taken effect (`receipts.ts`).
  * 2. Atomic calls and the calls of leases have a name, by which a retry finds the earlier attempt
  *    in the key's record of recent operations. The retry waits until the first attempt's time limit
  *    has passed. Otherwise the first attempt could run late, when the record no longer lists the
@@ -284,28 +299,44 @@ export class Forwarder {
 
   /** Gives a node all of the remaining time, because the call cannot be retried. */
   private async askOnce(node: PeerLink, call: ForwardedCall, isLeader: boolean): Promise<Outcome> {
-    const { params, homeRequest, bytes } = call
+    const { params, homeRequest, bytes, hasReceipt = false } = call
     const method = call.method as ForwardedMethod
     const home = this.parts.home()
     const send = () => this.parts.calls.call(node, method, params, Math.max(1, this.leftMs(call)))
     try {
       // Even if this node is in the home of all known keys, a script may change other keys.
-      const answer = await (home !== undefined && (isLeader || home.isAnyAway(homeRequest))
-        ? home.runFromOutside(homeRequest, (carried) =>
-            home.send(node, { ...carried, method, params }, bytes, homeRequest.deadlineMs),
-          )
-        : (home?.run({ ...homeRequest, changedBy: changedIn, mayRunElsewhere: true }, send) ??
-          send()))
-      return { is: 'done', answer }
+      const asked =
+        home !== undefined && (isLeader || home.isAnyAway(homeRequest))
+          ? home.runFromOutside(homeRequest, (carried) =>
+              home.send(node, { ...carried, method, params }, bytes, homeRequest.deadlineMs),
+            )
+          : (home?.run({ ...homeRequest, changedBy: changedIn, mayRunElsewhere: true }, send) ??
+            send())
+      if (hasReceipt) await this.checkAlive(node, asked)
+      return { is: 'done', answer: await asked }
     } catch (thrown) {
       const error = thrown as CassioError
       if (!mayHaveApplied(error)) return { is: 'not-done', error, mayRunHere: true }
       // The other node may still begin the change until the deadline. Wait until then, or the next
       // command of the client's connection could overtake this one.
-      if (method === 'resp' && error.code === 'CASSIO_CONNECTION') {
+      if (method === 'resp' && error.code === 'CASSIO_CONNECTION' && !hasReceipt) {
         await sleep(this.parts.ports.timers, Math.max(0, this.leftMs(call)))
       }
       return { is: 'unknown', error: asUnknown(error), mayRunHere: false }
+    }
+  }
+
+  /** Waits for a node's answer. @throws its error, or CASSIO_TIMEOUT if the node seems to hang. */
+  private async checkAlive(node: PeerLink, asked: Promise<unknown>): Promise<void> {
+    const { ports, time } = this.parts
+    const tripMs = this.parts.home()?.trips.longestMs(this.parts.view()!) ?? 0
+    const answered = asked.then(() => true)
+    let waitMs = SILENT_MS + OVERDUE_TRIPS * tripMs
+    while ((await within(ports.timers, waitMs, answered)) === undefined) {
+      if (time.refresh() - (node.link?.lastReceivedMs ?? 0) >= SILENT_MS + tripMs) {
+        throw new CassioError('CASSIO_TIMEOUT', `${node.name}: no answer`, { applied: 'unknown' })
+      }
+      waitMs = ASKED_MS_MIN
     }
   }
 

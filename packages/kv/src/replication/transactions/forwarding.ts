@@ -11,11 +11,16 @@ import type { Job } from './transaction-job'
  * Transactions with the same `line` (such as those of one Redis connection) must take effect in
  * order, but the runner does not know of lines. So it gets only the first transaction of a line,
  * and the rest of the line waits for the answer. If the first one stays here, the line stays too.
+ *
+ * A forwarded transaction has no timer here. `Job.elsewhere` limits the time, and may need longer
+ * than the deadline to find out the outcome.
+ * @param onReturned Starts the timer of a transaction that this node must run after all.
  * @param onAnswered Called when waiting transactions may begin.
  */
 export function forward(
   batch: Batch<Job>,
   batches: TransactionBatches<Job>,
+  onReturned: (job: Job, why: NotForwarded) => void,
   onAnswered: () => void,
 ): void {
   const isLineForwarded = new Map<object, boolean>()
@@ -38,12 +43,14 @@ export function forward(
       continue
     }
     job.mayBeDone = true
+    job.timer?.cancel()
     const answered = forwarded.then(job.resolve, (error) => {
       if (!(error instanceof NotForwarded)) return job.reject(error)
       // The transaction is carried out here after all, before later ones of its line.
       job.elsewhere = undefined
       job.mayBeDone = false
       batches.putBack([job])
+      onReturned(job, error)
     })
     const free = batches.hold(batch, line)
     void answered.then(free).then(onAnswered)

@@ -4,6 +4,7 @@ import { usesShortcut } from '../../base/common/shortcuts'
 import type { Span, Tracing } from '../../base/telemetry/tracing'
 import type { TurnClock } from '../../base/transport/turn-clock'
 import type { ElementSession } from '../large-collections/element-session'
+import type { NotForwarded } from '../paxos/forwarder'
 import type { SerialService } from '../paxos/serial-service'
 import { forward } from './forwarding'
 import { SoleCommit } from './sole-commit'
@@ -196,9 +197,10 @@ export class TransactionCoordinator {
   /** Rejects the transaction when its time is up. */
   private limit(job: Job): void {
     const { timers, time } = this.ports
-    job.timer = timers.after(Math.max(0, job.deadlineMs - time.nowMs), () => {
+    const endMs = () => job.deadlineMs + (job.mayBeDone ? this.commits.graceMs : 0)
+    job.timer = timers.after(Math.max(0, endMs() - time.nowMs), () => {
       this.renew(job)
-      if (job.deadlineMs > time.refresh()) this.limit(job)
+      if (endMs() > time.refresh()) this.limit(job)
       else job.reject(late(job))
     })
   }
@@ -277,7 +279,11 @@ export class TransactionCoordinator {
 
   /** Forwards transactions on contended keys to the one node that runs all such transactions. */
   private forward(batch: Batch<Job>): void {
-    forward(batch, this.batches, () => this.begin())
+    const onReturned = (job: Job, { restartsTime }: NotForwarded) => {
+      if (restartsTime) job.deadlineMs = this.ports.time.refresh() + job.givenMs
+      this.limit(job)
+    }
+    forward(batch, this.batches, onReturned, () => this.begin())
   }
 
   /** Rejects the transactions that the error concerns. */

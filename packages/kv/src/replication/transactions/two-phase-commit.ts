@@ -111,6 +111,8 @@ const UNLOCKING_MS_MAX = 500
  * time out while they queue, and are repeated.
  */
 const KEYS_IN_FLIGHT_MAX = 1_024
+/** Enough round trips to find out a commit's outcome, and to unlock its keys. */
+const GRACE_TRIPS = 8
 const ATTEMPT_MS = 5_000
 const RETRY_PAUSE_MS = 64
 
@@ -145,6 +147,15 @@ export class TwoPhaseCommit {
     const apply = (transaction: StampText, writes: readonly KeyWrite[]) =>
       this.apply(transaction, writes)
     this.slotParts = { serial, nodeId, timers, time, emptiedBytesMin, apply }
+  }
+
+  /**
+   * How long after its deadline a commit that has begun may still end. Across datacenters, waiting
+   * for a lost node's locks uses up most of a time limit. Many commits would then end as unknown,
+   * and their replies would be lost.
+   */
+  get graceMs(): number {
+    return GRACE_TRIPS * this.serial.longestTripMs
   }
 
   onLocked(key: Buffer, lock: KeyLock): void {
@@ -334,11 +345,12 @@ export class TwoPhaseCommit {
       (keyState) => {
         // The round may have brought a new cluster map. The retry checks the keyspaces again.
         if (this.serial.keyspaces !== keyspaces || isOutdated()) return { result: false }
+        if (this.ports.time.nowMs > deadlineMs) return { result: false }
         const isSame =
           keyState.changed === changed && (keyState.value === undefined) === (value === undefined)
         return isSame ? { next, result: true } : { result: false }
       },
-      deadlineMs,
+      deadlineMs + this.graceMs,
     )
     return isDone as boolean
   }

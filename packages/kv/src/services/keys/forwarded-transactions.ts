@@ -50,15 +50,15 @@ export class ForwardedTransactions {
 
   run<Reply>(transaction: AwayTransaction<Reply>): Promise<Reply> {
     const { line, deadlineMs } = transaction
-    if (line === undefined) return begin(transaction, deadlineMs)
+    if (line === undefined) return this.begin(transaction, deadlineMs)
     const givenMs = deadlineMs - this.time.nowMs
     const earlier = this.ends.get(line) ?? this.directEnds.get(line)
     if (earlier !== undefined) this.onQueued(1)
     const follow = () => {
       this.onQueued(-1)
-      return begin(transaction, this.time.nowMs + givenMs)
+      return this.begin(transaction, this.time.nowMs + givenMs)
     }
-    const reply = earlier?.then(follow) ?? begin(transaction, deadlineMs)
+    const reply = earlier?.then(follow) ?? this.begin(transaction, deadlineMs)
     const forget = () => {
       if (this.ends.get(line) === end) this.ends.delete(line)
     }
@@ -66,15 +66,16 @@ export class ForwardedTransactions {
     this.ends.set(line, end)
     return reply
   }
-}
 
-async function begin<Reply>({ forward, runHere }: AwayTransaction<Reply>, deadlineMs: number) {
-  try {
-    const forwarded = forward(deadlineMs)
-    if (forwarded !== undefined) return await forwarded
-  } catch (error) {
-    if (!(error instanceof NotForwarded)) throw error
-    return runHere(deadlineMs, true)
+  private async begin<Reply>({ forward, runHere }: AwayTransaction<Reply>, deadlineMs: number) {
+    const givenMs = deadlineMs - this.time.nowMs
+    try {
+      const forwarded = forward(deadlineMs)
+      if (forwarded !== undefined) return await forwarded
+    } catch (error) {
+      if (!(error instanceof NotForwarded)) throw error
+      return runHere(error.restartsTime ? this.time.nowMs + givenMs : deadlineMs, true)
+    }
+    return runHere(deadlineMs)
   }
-  return runHere(deadlineMs)
 }

@@ -14,10 +14,9 @@ export function meetingNodeIn(cluster: SimulatedCluster): number {
   )
 }
 
-/** Makes a node forward all Redis commands to the meeting node, even scripts and pops. */
+/** Makes a node forward all Redis commands to the meeting node. */
 export function forwardAllAt(cluster: SimulatedCluster, node: number): void {
   partsOf(cluster, node).serial.isContended = () => true
-  cluster.node(node).context.keyService.isFar = () => true
 }
 
 /** Writes the same under several keys at once, through a node. */
