@@ -4,13 +4,12 @@ import type { MultiKeyOperation } from './command'
 import { type Caller, type Command, type CommandSpec, planOn } from './command'
 import { forwarderFor } from './forwarding'
 import { forEach } from './key-batch'
+import { RUNNING_KEY_BYTES } from './protocol/batch-window'
 import type { Reply, ReplyError } from './protocol/reply'
 import { isCommandError, replyErrorOf } from './protocol/reply-errors'
 import type { RespSession } from './resp-session'
 import { wideOptions } from './wide-transaction'
 
-/** The memory for each key of a transaction during its commit. */
-export const RUNNING_KEY_BYTES: number = 2 * 1024
 /** A command with more keys waits for memory, gets more time, and is not forwarded. */
 const MANY_KEYS = 1_000
 

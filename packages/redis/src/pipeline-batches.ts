@@ -21,7 +21,7 @@ import { type AtomicKeys, checkWaiting, type KeyOperation, nameOf } from '@cassi
 import { CassioError, KeyMap, KeySet, sizeFault } from '@cassiopeia/protocol'
 import { type CommandSpec, type MultiKeyOperation, planOn } from './command'
 import { changeKey, forward, toForward } from './forwarding'
-import { CommandRunner, keysOf, RUNNING_KEY_BYTES } from './multi-key-command'
+import { CommandRunner, keysOf } from './multi-key-command'
 import type { OrderedReads } from './ordered-reads'
 import { bytesIn, type Reply } from './protocol/reply'
 import { replyErrorOf } from './protocol/reply-errors'
@@ -165,8 +165,9 @@ export class PipelineBatches {
   }
 
   private nextStep(all: readonly BatchedCommand[]): Step {
-    const { batchBytesMax, keyService } = this.session.gateway
-    const keysMax = Math.min(KEYS_MAX, VALUE_BYTES_MAX / (keyService.values.usualBytes + 1))
+    const { batchBytesMax, batchWindow, keyService } = this.session.gateway
+    const fitting = VALUE_BYTES_MAX / (keyService.values.usualBytes + 1)
+    const keysMax = Math.min(KEYS_MAX, fitting, batchWindow.keysMax)
     const keys = new KeyMap<Buffer>()
     const written = new KeySet()
     let count = 0
@@ -288,7 +289,7 @@ export class PipelineBatches {
   /** Returns the replies of the commands that have run. None if the node refuses the first. */
   private async transact({ commands, keys }: Step): Promise<readonly Reply[]> {
     const { session } = this
-    const { keyService, batchBudget, time } = session.gateway
+    const { keyService, batchWindow, time } = session.gateway
     const program = (at: AtomicKeys): readonly Reply[] => {
       const runner = new CommandRunner(at)
       const endMs = time.refresh() + WORK_MS
@@ -305,14 +306,10 @@ export class PipelineBatches {
       }
       return replies
     }
-    const runningBytes = keys.length * RUNNING_KEY_BYTES
-    await batchBudget.enter(runningBytes)
-    try {
-      const options = { elsewhere: this.forwarderFor(commands), level: session.level }
-      return await keyService.transact(program, keys, { ...options, client: session })
-    } finally {
-      batchBudget.give(runningBytes)
-    }
+    const options = { elsewhere: this.forwarderFor(commands), level: session.level }
+    return batchWindow.run(keys.length, keyService.isFar({ keys }), () =>
+      keyService.transact(program, keys, { ...options, client: session }),
+    )
   }
 
   private forwarderFor(commands: readonly BatchedCommand[]) {

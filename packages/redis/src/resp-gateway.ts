@@ -26,6 +26,7 @@ import { CassioError } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
 import type { ClientState } from './client-state'
 import { KNOWN_BYTES_MAX, KnownReplies } from './known-replies'
+import { BatchWindow } from './protocol/batch-window'
 import { ReplyPages } from './protocol/reply-buffer'
 import { ErrorCounts } from './protocol/reply-errors'
 import type { RequestLimits } from './protocol/request-reader'
@@ -133,8 +134,7 @@ export class RespGateway {
   readonly scriptRunner: ScriptRunner
   /** The budget for the arguments of large transactions, which are copied often as they run. */
   readonly largeTransactions: RequestBudget
-  /** The budget for the transactions of `PipelineBatches`. */
-  readonly batchBudget: RequestBudget
+  readonly batchWindow: BatchWindow
   readonly repeatedLines: RepeatedLines
   readonly silence: SilenceTimer
   /** Whether simple reads and writes take the fast path, `KeyRequests`. */
@@ -213,7 +213,7 @@ export class RespGateway {
     const { operations } = node.settings.memory.limits
     this.largeTransactions = new RequestBudget(operations / 4, timers, () => time.refresh())
     const batchBytes = Math.min(BATCH_BUDGET_BYTES_MAX, operations / 4)
-    this.batchBudget = new RequestBudget(batchBytes, timers, () => time.refresh())
+    this.batchWindow = new BatchWindow(batchBytes, timers, () => time.refresh())
     this.scripts = new ScriptCache(scripts / 4)
     this.scriptRunner = new ScriptRunner(() => time.refresh(), { memoryBytesMax: scripts })
     this.keyService = node.keyService

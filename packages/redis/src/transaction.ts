@@ -20,13 +20,8 @@ import { checkCommand, checkKey } from './check-command'
 import { Command, type MultiKeyOperation } from './command'
 import { forward, toForward } from './forwarding'
 import { ReplySizeLimit } from './key-batch'
-import {
-  CommandRunner,
-  keysOf,
-  namedKeysOf,
-  operationOf,
-  RUNNING_KEY_BYTES,
-} from './multi-key-command'
+import { CommandRunner, keysOf, namedKeysOf, operationOf } from './multi-key-command'
+import { RUNNING_KEY_BYTES } from './protocol/batch-window'
 import { bytesIn, NO_ARRAY, type Reply, ReplyError } from './protocol/reply'
 import { isCommandError, replyErrorOf, unrepeatable } from './protocol/reply-errors'
 import { CHANNEL_BYTES_MAX } from './pubsub/channels'

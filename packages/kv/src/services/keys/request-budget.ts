@@ -22,7 +22,7 @@ export class RequestBudget {
   private recheck: Timer | undefined
 
   constructor(
-    private readonly bytesMax: number,
+    public bytesMax: number,
     private readonly timers: Timers,
     /** Reads the monotonic clock. */
     private readonly nowMs: () => number,
