@@ -2,8 +2,8 @@ import * as fs from 'node:fs'
 import * as path from 'node:path'
 import { keyHash } from '@cassiopeia/protocol'
 import {
+  axisWords,
   keyVector,
-  lanes,
   nextPlacement,
   nodeVectors,
   type PlacementMember,
@@ -36,7 +36,7 @@ function* goldenLines(): Generator<string> {
     const hash = keyHash(bytes, 0, bytes.length)
     const partitions = [10, 11, 12, 16, 20].map((bits) => partitionOf(hash, bits))
     yield `key ${JSON.stringify(key.slice(0, 20))} hash ${hash} partitions ${partitions.join(' ')}`
-    yield `  lanes ${Array.from(lanes(hash), (word) => word.toString(16).padStart(8, '0')).join(' ')}`
+    yield `  lanes ${Array.from(axisWords(hash), (word) => word.toString(16).padStart(8, '0')).join(' ')}`
     yield `  vector ${keyVector(hash).join(' ')}`
   }
   for (const [partition, bits] of [

@@ -48,7 +48,9 @@ describe('node', () => {
       for (const node of [1, 2]) {
         cluster.node(node).coordinator.shared.stamper.isTooFarAhead = () => true
       }
-      expect(await cluster.run(clients[0]!.ask('SET', 'key', 'ahead'))).toBeInstanceOf(Error)
+      // This connection would be closed at its next command, because its write stays undecided.
+      const writer = await RespClient.dial(cluster, 0)
+      expect(await cluster.run(writer.ask('SET', 'key', 'ahead'))).toBeInstanceOf(Error)
       for (const client of [...clients, ...clients]) {
         expect(await cluster.run(client.ask('GET', 'key'))).toBe('old')
       }
