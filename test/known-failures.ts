@@ -64,7 +64,7 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
   {
     file: 'test/sim/overload/overload.test.ts',
     test: 'overload: writes of the SDK at 10 times the maximum: 80 % of it is done, the rest refused, and it ends',
-    seed: 10,
+    seed: 12,
     symptom: /Expected: < 2000/,
     cause:
       'Half a second into the overload, `BurstDetector` takes some calls for a new burst. Those ' +
@@ -77,7 +77,7 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
     symptom: /Expected: > 0\.8\s+Received: +0\.[67]/,
     cause:
       'Refusals come late here too, so the cause is probably the same, but it is not traced. About ' +
-      'one seed in seven shows one of the two. In seeds 19 and 27 some calls also fail.',
+      'one seed in seven shows one of the two. In a few, some calls also fail.',
   },
   {
     file: 'test/sim/scenarios/write-affinity.test.ts',
