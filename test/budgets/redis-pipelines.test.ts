@@ -1,6 +1,6 @@
 /**
- * The round trips between three nodes that a Redis pipeline takes, by simulated time. The nodes are
- * so far apart that syncs and the client's own trip do not count.
+ * The round trips between three nodes that a Redis pipeline takes, by simulated time. The links
+ * between the nodes are slow, which makes syncs and the client's own trip negligible.
  */
 import { withCluster } from '../../packages/kv/test/node/support'
 import { Caller } from '../../packages/redis/test/permissions/support'

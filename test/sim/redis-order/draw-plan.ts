@@ -4,7 +4,7 @@ import type { Plan } from '../plan'
 import { forWorkloads, LEFT_OUT, SMALL_COLLECTION_BYTES } from '../protocols/draw-protocols'
 
 export const REDIS_ORDER_WORKLOAD = 'redis-order'
-/** So low that a value above it is cheap to simulate. */
+/** The limit is low, so that values which exceed it are cheap to simulate. */
 export const VALUE_BYTES_MAX = 2_048
 
 const CALM_SHARE = 0.25

@@ -83,7 +83,7 @@ class OrderModel implements Model<string, Step> {
   readonly initial = textOf({ done: 0n, redis: String(new RedisModel()) })
   readonly answered: readonly Step[]
   readonly unknown: readonly Step[]
-  /** For each answered call, the calls of unknown outcome that can matter to it. */
+  /** Maps each answered call to the unknown-outcome calls that may affect its answer. */
   private readonly related: ReadonlyMap<Step, readonly Step[]>
 
   constructor(

@@ -39,8 +39,8 @@ interface Oversized {
 export type DiskGuardPorts = Pick<MoverPorts, 'store' | 'clock' | 'logger' | 'diskReserveBytes'>
 
 /**
- * Keeps moves from filling this node's disk. Only the measured free space decides, since nobody
- * knows beforehand how large a partition is, or how well it compresses.
+ * Keeps moves from filling this node's disk. Only the measured free space decides, because a
+ * partition's size on disk is unknown until it has been copied.
  *
  * 1. Each page must fit above the margin (`disk-margin.ts`). If one does not, the copy ends, and its
  *    partition counts as *oversized*. If little space is left, the node takes no partitions at all.

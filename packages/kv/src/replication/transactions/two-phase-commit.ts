@@ -151,8 +151,8 @@ export class TwoPhaseCommit {
 
   /**
    * How long after its deadline a commit that has begun may still end. Across datacenters, waiting
-   * for a lost node's locks uses up most of a time limit. Many commits would then end as unknown,
-   * and their replies would be lost.
+   * for a lost node's locks can take most of a transaction's time limit. Without the extra time,
+   * many commits would time out with an unknown outcome, and their replies would be lost.
    */
   get graceMs(): number {
     return GRACE_TRIPS * this.serial.longestTripMs

@@ -115,7 +115,7 @@ const XREAD: CommandSpec = {
       const countMax = attempt === 0 ? count : (count ?? COUNT_AFTER_WAITING)
       const read = (at: FoundKeys): Reply => {
         if (attempt === 0) from = idsIn(at, keys, ids)
-        // As in Redis, a blocked client goes on waiting if a key gets a value of another type.
+        // As in Redis, a client stays blocked if its key changes to another type.
         const streams = { find: (key: Buffer) => [at.find(key)].find(isStream) }
         return readAfter(streams, keys, from, countMax, session.version)
       }
